@@ -25,7 +25,7 @@ type Acceptor struct {
 	mu           sync.Mutex
 	keys         []keytab.Entry                // keytab entries; copied on write
 	keytabReadAt time.Time                     // last time the keytab was read
-	ticketCache  map[ticketID]*decryptedTicket // tickets already decrypted with the current keytab entries
+	ticketCache  map[ticketID]*decryptedTicket // tickets decrypted with the current keytab entries
 }
 
 // MaxToken is the maximum size in bytes of a client's first GSS-API token. Active Directory
@@ -42,6 +42,7 @@ func NewAcceptor(conf *Config, principal, keytabFile string) (*Acceptor, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	return &Acceptor{
 		principal:    principal,
 		file:         keytabFile,
@@ -58,30 +59,40 @@ func (a *Acceptor) Principal() string { return a.principal }
 // Accept verifies a client's first GSS-API token. If the client requested mutual authentication, it
 // returns a reply to send back. Errors are dfs.Authentication and reveal the real cause, so log
 // them but do not send them to the client.
-func (a *Acceptor) Accept(token []byte) (c *Context, reply []byte, err error) {
+func (a *Acceptor) Accept(token []byte) (gssContext *Context, reply []byte, err error) {
 	var req messages.APReq
-	var t *decryptedTicket
+	var ticket *decryptedTicket
 	err = convertPanicToError(func() (err error) {
-		if t, err = a.verifyGSSToken(token, &req); err == nil && wantsMutualAuth(&req) {
-			reply, err = t.buildAPRep(&req.Authenticator)
+		ticket, err = a.verifyGSSToken(token, &req)
+		if err == nil && wantsMutualAuth(&req) {
+			reply, err = ticket.buildAPRep(&req.Authenticator)
 		}
 		return err
 	})
 	if err != nil {
 		return nil, nil, authErrorf("%v", err)
 	}
-	auth, key := &req.Authenticator, t.DecryptedEncPart.Key
+
+	// The client's subkey, if it sent one, replaces the ticket's session key.
+	auth := &req.Authenticator
+	key := ticket.DecryptedEncPart.Key
 	if len(auth.SubKey.KeyValue) > 0 {
 		key = auth.SubKey
 	}
-	c, err = newGSSContext(t.clientPrincipal(), key, flagSentByAcceptor, auth.SeqNumber)
-	return c, reply, err
+	gssContext, err = newGSSContext(ticket.clientPrincipal(), key, flagSentByAcceptor, auth.SeqNumber)
+	return gssContext, reply, err
 }
 
+// wantsMutualAuth reports whether the client requests mutual authentication, either in the options
+// of the AP-REQ or in the GSS-API flags of its authenticator.
 func wantsMutualAuth(req *messages.APReq) bool {
+	if len(req.APOptions.Bytes) > 0 && types.IsFlagSet(&req.APOptions, flags.APOptionMutualRequired) {
+		return true
+	}
+
 	sum := req.Authenticator.Cksum
-	return len(req.APOptions.Bytes) > 0 && types.IsFlagSet(&req.APOptions, flags.APOptionMutualRequired) ||
-		sum.CksumType == chksumtype.GSSAPI && len(sum.Checksum) > flagsOffset && sum.Checksum[flagsOffset]&flagMutual != 0
+	hasFlags := sum.CksumType == chksumtype.GSSAPI && len(sum.Checksum) > flagsOffset
+	return hasFlags && sum.Checksum[flagsOffset]&flagMutual != 0
 }
 
 // verifyGSSToken parses a token into req, and returns its ticket if it passes all checks.
@@ -90,80 +101,91 @@ func (a *Acceptor) verifyGSSToken(token []byte, req *messages.APReq) (*decrypted
 	if !ok || len(token) > MaxToken || req.Unmarshal(message) != nil {
 		return nil, errors.New("the token is not a Kerberos ticket")
 	}
-	t, err := a.decryptTicket(&req.Ticket)
+
+	ticket, err := a.decryptTicket(&req.Ticket)
 	if err != nil {
 		return nil, err
 	}
-	return t, a.validateAPRequest(t, req)
+	return ticket, a.validateAPRequest(ticket, req)
 }
 
 // validateAPRequest performs the checks of RFC 4120, section 3.2.3. It does not compare addresses,
 // which are meaningless behind a NAT.
 func (a *Acceptor) validateAPRequest(ticket *decryptedTicket, req *messages.APReq) error {
-	t := &ticket.DecryptedEncPart
+	contents := &ticket.DecryptedEncPart
 	auth := &req.Authenticator
-	who := ticket.clientPrincipal()
-	if slices.ContainsFunc(t.CName.NameString, func(part string) bool { return strings.ContainsAny(part, "/@") }) {
-		return fmt.Errorf("the name %q could be mistaken for another principal's", t.CName.NameString)
+	client := ticket.clientPrincipal()
+
+	hasSeparator := func(part string) bool { return strings.ContainsAny(part, "/@") }
+	if slices.ContainsFunc(contents.CName.NameString, hasSeparator) {
+		return fmt.Errorf("the name %q could be mistaken for another principal's", contents.CName.NameString)
 	}
 	if _, err := ticket.Valid(a.skew); err != nil {
-		return fmt.Errorf("the ticket of %s is not valid now. It expires at %s", who, t.EndTime.Format(time.RFC3339))
+		return fmt.Errorf("the ticket of %s is not valid now. It expires at %s",
+			client, contents.EndTime.Format(time.RFC3339))
 	}
+
 	if ticket.decryptAuthenticator(req) != nil {
-		return fmt.Errorf("the client presents a ticket of %s, but doesn't have its key", who)
+		return fmt.Errorf("the client presents a ticket of %s, but doesn't have its key", client)
 	}
-	if auth.CRealm != t.CRealm || !auth.CName.Equal(t.CName) {
-		return fmt.Errorf("the client presents a ticket of %s, but claims to be %s@%s", who, auth.CName.PrincipalNameString(), auth.CRealm)
+	if auth.CRealm != contents.CRealm || !auth.CName.Equal(contents.CName) {
+		return fmt.Errorf("the client presents a ticket of %s, but claims to be %s@%s",
+			client, auth.CName.PrincipalNameString(), auth.CRealm)
 	}
-	if off := time.Since(auth.CTime); off.Abs() > a.skew {
-		return fmt.Errorf("the clock of %s differs from this machine's by %v, over the limit of %v", who, off.Abs().Round(time.Second), a.skew)
+
+	if offset := time.Since(auth.CTime); offset.Abs() > a.skew {
+		return fmt.Errorf("the clock of %s differs from this machine's by %v, over the limit of %v",
+			client, offset.Abs().Round(time.Second), a.skew)
 	}
-	return a.replays.recordAuthenticatorIfNew(who, req.EncryptedAuthenticator.Cipher, 2*a.skew)
+	return a.replays.recordAuthenticatorIfNew(client, req.EncryptedAuthenticator.Cipher, 2*a.skew)
 }
 
 // decryptTicket decrypts a ticket for this service, or finds it in the cache. Like Hadoop, it tries
 // every key of the ticket's encryption type, as keytab key versions are often wrong.
-func (a *Acceptor) decryptTicket(t *messages.Ticket) (*decryptedTicket, error) {
-	id := newTicketID(t)
+func (a *Acceptor) decryptTicket(encrypted *messages.Ticket) (*decryptedTicket, error) {
+	id := newTicketID(encrypted)
 	a.mu.Lock()
-	known, tickets := a.ticketCache[id], a.ticketCache
+	cache := a.ticketCache
+	cached := cache[id]
 	a.mu.Unlock()
-	if known != nil {
-		return known, nil
+	if cached != nil {
+		return cached, nil
 	}
+
+	// If no key fits, try again after rereading the keytab, which may have newer keys.
 	for _, reload := range []bool{false, true} {
-		for _, e := range a.keytabEntries(reload) {
-			if e.Key.KeyType == id.etype && e.Principal.String() == id.service && t.Decrypt(e.Key) == nil {
-				return a.cacheTicket(tickets, id, t.DecryptedEncPart)
+		for _, entry := range a.keytabEntries(reload) {
+			isCandidate := entry.Key.KeyType == id.etype && entry.Principal.String() == id.service
+			if isCandidate && encrypted.Decrypt(entry.Key) == nil {
+				return a.cacheTicket(cache, id, encrypted.DecryptedEncPart)
 			}
 		}
 	}
+
 	if !MatchesPrincipal(a.principal, id.service) {
 		return nil, fmt.Errorf("the ticket is for %q, and this service is %s", id.service, a.principal)
 	}
-	return nil, fmt.Errorf(
-		"no key in %s decrypts the ticket for %q, which has key version %d and type %d: the KDC may have a newer key",
-		a.file,
-		id.service,
-		t.EncPart.KVNO,
-		id.etype,
-	)
+	return nil, fmt.Errorf("no key in %s decrypts the ticket for %q, which has key version %d and type %d: "+
+		"the KDC may have a newer key", a.file, id.service, encrypted.EncPart.KVNO, id.etype)
 }
 
 // cacheTicket adds a decrypted ticket to the given cache. A keytab reload replaces the cache map,
 // so a ticket decrypted with an outdated key never enters the new cache.
-func (a *Acceptor) cacheTicket(tickets map[ticketID]*decryptedTicket, id ticketID, part messages.EncTicketPart) (*decryptedTicket, error) {
-	t, err := newDecryptedTicket(part)
+func (a *Acceptor) cacheTicket(
+	cache map[ticketID]*decryptedTicket, id ticketID, part messages.EncTicketPart,
+) (*decryptedTicket, error) {
+	ticket, err := newDecryptedTicket(part)
 	if err != nil {
 		return nil, err
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(tickets) >= maxCachedTickets {
-		clear(tickets)
+	if len(cache) >= maxCachedTickets {
+		clear(cache)
 	}
-	tickets[id] = t
-	return t, nil
+	cache[id] = ticket
+	return ticket, nil
 }
 
 // keytabEntries returns the service's keys. If reload is set it rereads the keytab, at most once a
@@ -173,8 +195,10 @@ func (a *Acceptor) keytabEntries(reload bool) []keytab.Entry {
 	defer a.mu.Unlock()
 	if reload && time.Since(a.keytabReadAt) >= time.Second {
 		a.keytabReadAt = time.Now()
-		if keys, err := readKeytab(a.file, a.principal); err == nil { // if the keytab cannot be read, keep the old keys
-			a.keys, a.ticketCache = keys.Entries, map[ticketID]*decryptedTicket{}
+		// If the keytab cannot be read, keep the old keys.
+		if keys, err := readKeytab(a.file, a.principal); err == nil {
+			a.keys = keys.Entries
+			a.ticketCache = map[ticketID]*decryptedTicket{}
 		}
 	}
 	return a.keys
@@ -188,13 +212,15 @@ const maxReplayCacheEntries = 500_000
 type replayCache struct {
 	mu           sync.Mutex
 	newer, older map[string]map[[16]byte]bool // authenticator hashes, keyed by principal
-	// When the older set of authenticators was last dropped.
-	rotatedAt time.Time
+	rotatedAt    time.Time                    // when the older set was last dropped
 }
 
-func (r *replayCache) recordAuthenticatorIfNew(principal string, authenticator []byte, retention time.Duration) error {
-	whole := sha256.Sum256(authenticator)
-	sum := [16]byte(whole[:])
+func (r *replayCache) recordAuthenticatorIfNew(
+	principal string, authenticator []byte, retention time.Duration,
+) error {
+	digest := sha256.Sum256(authenticator)
+	sum := [16]byte(digest[:])
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.newer == nil || time.Since(r.rotatedAt) > retention {
@@ -202,6 +228,7 @@ func (r *replayCache) recordAuthenticatorIfNew(principal string, authenticator [
 		r.newer = map[string]map[[16]byte]bool{}
 		r.rotatedAt = time.Now()
 	}
+
 	switch {
 	case r.newer[principal][sum] || r.older[principal][sum]:
 		return fmt.Errorf("a request of %s was replayed", principal)

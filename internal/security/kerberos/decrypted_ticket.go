@@ -35,12 +35,19 @@ type ticketID struct {
 }
 
 func newTicketID(t *messages.Ticket) ticketID {
-	return ticketID{t.SName.PrincipalNameString() + "@" + t.Realm, t.EncPart.EType, sha256.Sum256(t.EncPart.Cipher)}
+	return ticketID{
+		service: t.SName.PrincipalNameString() + "@" + t.Realm,
+		etype:   t.EncPart.EType,
+		sum:     sha256.Sum256(t.EncPart.Cipher),
+	}
 }
 
 func newDecryptedTicket(part messages.EncTicketPart) (*decryptedTicket, error) {
-	part.AuthorizationData = nil                      // drop the unused authorization data, which can be large
-	part.Flags.Bytes = slices.Clone(part.Flags.Bytes) // copy the flags, or they would pin the whole ticket in memory
+	// Keep the cache entry small. The authorization data is unused and can be large, and the flags
+	// would pin the whole ticket in memory unless they are copied.
+	part.AuthorizationData = nil
+	part.Flags.Bytes = slices.Clone(part.Flags.Bytes)
+
 	keys, err := newCachedKey(part.Key)
 	return &decryptedTicket{Ticket: messages.Ticket{DecryptedEncPart: part}, keys: keys}, err
 }
@@ -72,13 +79,19 @@ func (t *decryptedTicket) buildAPRep(auth *types.Authenticator) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	t.mu.Lock()
-	secret, err := t.keys.encrypt(plaintext, keyusage.AP_REP_ENCPART)
+	ciphertext, err := t.keys.encrypt(plaintext, keyusage.AP_REP_ENCPART)
 	t.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	part := types.EncryptedData{EType: t.keys.GetETypeID(), Cipher: secret}
-	message, err := asn1.MarshalWithParams(messages.APRep{PVNO: iana.PVNO, MsgType: msgtype.KRB_AP_REP, EncPart: part}, "application,explicit,tag:15")
+
+	reply := messages.APRep{
+		PVNO:    iana.PVNO,
+		MsgType: msgtype.KRB_AP_REP,
+		EncPart: types.EncryptedData{EType: t.keys.GetETypeID(), Cipher: ciphertext},
+	}
+	message, err := asn1.MarshalWithParams(reply, "application,explicit,tag:15")
 	return encodeGSSToken(krb5MechOID+tokenTypeAPRep, message), err
 }

@@ -88,13 +88,13 @@ func (c cachedKey) decrypt(ciphertext []byte, keyUsage uint32) ([]byte, error) {
 }
 
 // DeriveKey returns the key derived for a Kerberos key usage, and caches it for later calls.
-func (c cachedKey) DeriveKey(key, usage []byte) (k []byte, err error) {
-	k = c.keys[string(usage)]
-	if k == nil {
-		k, err = c.EType.DeriveKey(key, usage)
-		c.keys[string(usage)] = k
+func (c cachedKey) DeriveKey(key, usage []byte) (derived []byte, err error) {
+	derived = c.keys[string(usage)]
+	if derived == nil {
+		derived, err = c.EType.DeriveKey(key, usage)
+		c.keys[string(usage)] = derived
 	}
-	return k, err
+	return derived, err
 }
 
 // isSHA2 reports whether the encryption type is from RFC 8009 instead of RFC 3962.
@@ -113,19 +113,21 @@ func newGSSContext(peer string, key types.EncryptionKey, flags byte, firstSeq in
 	c := &Context{Peer: peer}
 	c.out.nextSeq = uint64(uint32(firstSeq))
 	c.out.flags, c.in.flags = flags, flags^flagSentByAcceptor
-	for _, d := range []*directionState{&c.out, &c.in} {
-		if d.keys, err = newCachedKey(key); err != nil {
+
+	for _, direction := range []*directionState{&c.out, &c.in} {
+		if direction.keys, err = newCachedKey(key); err != nil {
 			return nil, err
 		}
-		d.usage = keyusage.GSSAPI_INITIATOR_SEAL
-		if d.flags&flagSentByAcceptor != 0 {
-			d.usage = keyusage.GSSAPI_ACCEPTOR_SEAL
+
+		direction.usage = keyusage.GSSAPI_INITIATOR_SEAL
+		if direction.flags&flagSentByAcceptor != 0 {
+			direction.usage = keyusage.GSSAPI_ACCEPTOR_SEAL
 		}
-		signing, err := d.keys.DeriveKey(key.KeyValue, common.GetUsageKc(d.usage))
+		signingKey, err := direction.keys.DeriveKey(key.KeyValue, common.GetUsageKc(direction.usage))
 		if err != nil {
 			return nil, authErrorf("the session key is unusable: %v", err)
 		}
-		d.mac = hmac.New(d.keys.GetHashFunc(), signing)
+		direction.mac = hmac.New(direction.keys.GetHashFunc(), signingKey)
 	}
 	return c, nil
 }
@@ -134,6 +136,7 @@ func newGSSContext(peer string, key types.EncryptionKey, flags byte, firstSeq in
 func (d *directionState) computeChecksum(message, header []byte) []byte {
 	signed := append(d.scratch[:0], header...)
 	clear(signed[4:8])
+
 	d.mac.Reset()
 	d.mac.Write(message)
 	d.mac.Write(signed)
@@ -142,50 +145,59 @@ func (d *directionState) computeChecksum(message, header []byte) []byte {
 
 // Wrap signs message, encrypts it if seal is set, and appends the resulting GSS-API token to dst.
 func (c *Context) Wrap(dst, message []byte, seal bool) ([]byte, error) {
-	d := &c.out
-	dst = binary.BigEndian.AppendUint64(append(dst, 5, 4, d.flags, 0xff, 0, 0, 0, 0), d.nextSeq)
-	d.nextSeq++
+	out := &c.out
+	dst = binary.BigEndian.AppendUint64(append(dst, 5, 4, out.flags, 0xff, 0, 0, 0, 0), out.nextSeq)
+	out.nextSeq++
 	header := dst[len(dst)-wrapHeaderSize:]
+
 	if !seal {
-		sum := d.computeChecksum(message, header)
+		sum := out.computeChecksum(message, header)
 		header[5] = byte(len(sum))
 		return append(append(dst, message...), sum...), nil
 	}
+
 	header[2] |= flagSealed
-	body, err := d.keys.encrypt(slices.Concat(message, header), d.usage)
+	body, err := out.keys.encrypt(slices.Concat(message, header), out.usage)
 	return append(dst, body...), err
 }
 
 // Unwrap verifies a token and returns its message, which may alias the token. If seal is set, the
 // token must be encrypted. Tokens must arrive in order. Errors are dfs.Authentication.
 func (c *Context) Unwrap(token []byte, seal bool) (message []byte, err error) {
-	d := &c.in
-	if len(token) <= wrapHeaderSize || token[0] != 5 || token[1] != 4 || token[2]&^flagSealed != d.flags || token[3] != 0xff {
+	in := &c.in
+	isWrapToken := len(token) > wrapHeaderSize && token[0] == 5 && token[1] == 4 && token[3] == 0xff
+	if !isWrapToken || token[2]&^flagSealed != in.flags {
 		return nil, authErrorf("a message is not a wrap token from the peer")
 	}
+
+	// Undo the rotation of the body (RRC).
 	header, body := token[:wrapHeaderSize], token[wrapHeaderSize:]
-	if turn := int(binary.BigEndian.Uint16(header[6:])) % len(body); turn != 0 {
-		body = slices.Concat(body[turn:], body[:turn])
+	if rotation := int(binary.BigEndian.Uint16(header[6:])) % len(body); rotation != 0 {
+		body = slices.Concat(body[rotation:], body[:rotation])
 	}
+
 	ok := false
 	if header[2]&flagSealed != 0 {
-		message, ok = d.decryptWrapToken(body, header)
+		message, ok = in.decryptWrapToken(body, header)
 	} else if seal {
 		return nil, authErrorf("a message is not encrypted, although privacy was negotiated")
-	} else if n := len(body) - d.keys.GetHMACBitLength()/8; n >= 0 {
-		message = body[:n:n]
-		ok = hmac.Equal(body[n:], d.computeChecksum(message, header))
+	} else if messageLen := len(body) - in.keys.GetHMACBitLength()/8; messageLen >= 0 {
+		message = body[:messageLen:messageLen]
+		ok = hmac.Equal(body[messageLen:], in.computeChecksum(message, header))
 	}
 	if !ok {
 		return nil, authErrorf("a message was modified in transit: checksum mismatch")
 	}
+
 	// Accept any sequence number in the peer's first message, because gokrb5 clients do not start
 	// at the number that they announced in the handshake.
-	number := binary.BigEndian.Uint64(header[8:])
-	if c.seqKnown && number != d.nextSeq {
-		return nil, authErrorf("received message %d instead of %d: a message was replayed or dropped", number, d.nextSeq)
+	seq := binary.BigEndian.Uint64(header[8:])
+	if c.seqKnown && seq != in.nextSeq {
+		return nil, authErrorf("received message %d instead of %d: a message was replayed or dropped",
+			seq, in.nextSeq)
 	}
-	c.seqKnown, d.nextSeq = true, number+1
+	c.seqKnown = true
+	in.nextSeq = seq + 1
 	return message, nil
 }
 
@@ -194,10 +206,15 @@ func (d *directionState) decryptWrapToken(body, header []byte) (message []byte, 
 	if len(body) < d.keys.GetConfounderByteSize()+trailer+d.keys.GetHMACBitLength()/8 {
 		return nil, false
 	}
+
 	plaintext, err := d.keys.decrypt(body, d.usage)
 	if err != nil {
 		return nil, false
 	}
-	inner, n := plaintext[len(plaintext)-wrapHeaderSize:], len(plaintext)-trailer
-	return plaintext[:n:n], bytes.Equal(inner[:6], header[:6]) && bytes.Equal(inner[8:], header[8:])
+
+	// The encrypted copy of the header authenticates the outer one, except for RRC.
+	inner := plaintext[len(plaintext)-wrapHeaderSize:]
+	headersMatch := bytes.Equal(inner[:6], header[:6]) && bytes.Equal(inner[8:], header[8:])
+	messageLen := len(plaintext) - trailer
+	return plaintext[:messageLen:messageLen], headersMatch
 }

@@ -22,19 +22,20 @@ type javaRegexp struct {
 
 // compileJavaRegexp compiles a Java pattern. If fullMatch is set, it must match the entire string.
 func compileJavaRegexp(pattern string, fullMatch bool) (*javaRegexp, error) {
-	t := regexpTranslator{rest: pattern, names: map[string]int{}}
-	expr := t.translateSequence()
-	if t.err == nil && t.rest != "" {
-		t.err = errors.New("unmatched )")
+	translator := regexpTranslator{rest: pattern, names: map[string]int{}}
+	expr := translator.translateSequence()
+	if translator.err == nil && translator.rest != "" {
+		translator.err = errors.New("unmatched )")
 	}
-	if t.err != nil {
-		return nil, t.err
+	if translator.err != nil {
+		return nil, translator.err
 	}
+
 	if fullMatch {
 		expr = `\A(?:` + expr + `)\z`
 	}
 	re, err := regexp2.Compile(expr)
-	return &javaRegexp{re: re, groups: t.groups, names: t.names}, err
+	return &javaRegexp{re: re, groups: translator.groups, names: translator.names}, err
 }
 
 // replace is like Java's Matcher.replaceFirst, or Matcher.replaceAll if all is set.
@@ -42,15 +43,16 @@ func (j *javaRegexp) replace(text, replacement string, all bool) (string, error)
 	runes := []rune(text)
 	var out strings.Builder
 	copied := 0
-	m, err := j.re.FindRunesMatch(runes)
-	for m != nil {
-		out.WriteString(string(runes[copied:m.RuneIndex]))
-		copied = m.RuneIndex + m.RuneLength
-		err = j.expandReplacement(&out, replacement, m)
+
+	match, err := j.re.FindRunesMatch(runes)
+	for match != nil {
+		out.WriteString(string(runes[copied:match.RuneIndex]))
+		copied = match.RuneIndex + match.RuneLength
+		err = j.expandReplacement(&out, replacement, match)
 		if err != nil || !all {
 			break
 		}
-		m, err = j.re.FindNextMatch(m)
+		match, err = j.re.FindNextMatch(match)
 	}
 	return out.String() + string(runes[copied:]), err
 }
@@ -58,21 +60,24 @@ func (j *javaRegexp) replace(text, replacement string, all bool) (string, error)
 var replacementToken = regexp.MustCompile(`(?s)^(?:\\(.)|([^\\$]+)|\$\{(\w+)\}|\$(\d+))`)
 
 // expandReplacement writes a replacement to out, expanding \ escapes, $1 and ${name}.
-func (j *javaRegexp) expandReplacement(out *strings.Builder, replacement string, m *regexp2.Match) error {
+func (j *javaRegexp) expandReplacement(out *strings.Builder, replacement string, match *regexp2.Match) error {
 	for replacement != "" {
 		token := replacementToken.FindStringSubmatch(replacement)
 		if token == nil {
 			return fmt.Errorf("invalid replacement at %q", replacement)
 		}
 		replacement = replacement[len(token[0]):]
+
+		// A token is an escaped character (1), plain text (2), a group's name (3) or its number (4).
 		group, exists := j.names[token[3]]
 		literal := token[1] + token[2]
 		if token[4] != "" {
 			group, literal = cutCaptureGroupNumber(token[4], j.groups)
 			exists = group <= j.groups
 		}
+
 		if exists {
-			out.WriteString(m.GroupByNumber(group).String())
+			out.WriteString(match.GroupByNumber(group).String())
 		} else if token[0][0] == '$' {
 			return fmt.Errorf("the pattern has no group %s", token[0])
 		}
@@ -125,11 +130,11 @@ var asciiClasses = map[string]string{
 
 // consumeToken skips a regexp's match at the start of the input, and returns the submatches or nil.
 func (t *regexpTranslator) consumeToken(token *regexp.Regexp) []string {
-	m := token.FindStringSubmatch(t.rest)
-	if m != nil {
-		t.rest = t.rest[len(m[0]):]
+	match := token.FindStringSubmatch(t.rest)
+	if match != nil {
+		t.rest = t.rest[len(match[0]):]
 	}
-	return m
+	return match
 }
 
 // consumeText skips the given text if the input starts with it, and reports whether it did.
@@ -149,12 +154,13 @@ func (t *regexpTranslator) recordError(format string, args ...any) {
 // expandQuotedLiteral replaces a leading \Q...\E with escaped characters, and reports whether it
 // did.
 func (t *regexpTranslator) expandQuotedLiteral() bool {
-	m := t.consumeToken(quotedText)
-	if m == nil {
+	match := t.consumeToken(quotedText)
+	if match == nil {
 		return false
 	}
+
 	var escaped strings.Builder
-	for _, r := range m[1] {
+	for _, r := range match[1] {
 		escaped.WriteString(quoteRune(r))
 	}
 	t.rest = escaped.String() + t.rest
@@ -180,15 +186,16 @@ func (t *regexpTranslator) translateSequence() string {
 			out.WriteString("|")
 			continue
 		}
+
 		atom := t.translateAtom()
-		q := t.consumeToken(quantifier)
+		repeat := t.consumeToken(quantifier)
 		switch {
-		case q == nil:
+		case repeat == nil:
 			out.WriteString(atom)
-		case q[2] == "+": // a trailing + makes the quantifier possessive
-			out.WriteString("(?>" + atom + q[1] + ")")
+		case repeat[2] == "+": // a trailing + makes the quantifier possessive
+			out.WriteString("(?>" + atom + repeat[1] + ")")
 		default:
-			out.WriteString(atom + q[0])
+			out.WriteString(atom + repeat[0])
 		}
 	}
 	return out.String()
@@ -224,6 +231,7 @@ func (t *regexpTranslator) translateRegexpGroup() string {
 	if start[1] != "" {
 		t.names[start[1]] = t.groups
 	}
+
 	body := t.translateSequence()
 	if !t.consumeText(")") {
 		t.recordError("a ) is missing")
@@ -232,15 +240,16 @@ func (t *regexpTranslator) translateRegexpGroup() string {
 }
 
 func (t *regexpTranslator) translateBackRef() string {
-	m := t.consumeToken(backRef)
-	group := t.names[m[2]]
-	if m[1] != "" {
+	match := t.consumeToken(backRef)
+	group := t.names[match[2]]
+	if match[1] != "" {
 		var digits string
-		group, digits = cutCaptureGroupNumber(m[1], t.groups)
+		group, digits = cutCaptureGroupNumber(match[1], t.groups)
 		t.rest = digits + t.rest
 	}
+
 	if group == 0 {
-		t.recordError("the pattern has no group %s", m[2])
+		t.recordError("the pattern has no group %s", match[2])
 	}
 	return `(?:\k<` + strconv.Itoa(group) + `>)`
 }
@@ -249,6 +258,7 @@ func (t *regexpTranslator) translateBackRef() string {
 // alternatives (|), and its intersections (&&) as look-aheads.
 func (t *regexpTranslator) translateCharClass() string {
 	negated := t.consumeText("^")
+
 	// required holds a look-ahead for each operand of a class intersection (&&) translated so far.
 	var required string
 	var union []string
@@ -269,6 +279,7 @@ func (t *regexpTranslator) translateCharClass() string {
 			union = append(union, t.translateCharRange())
 		}
 	}
+
 	class := required + "(?>" + strings.Join(union, "|") + ")"
 	if negated {
 		return "(?:(?!" + class + ")(?s:.))"
@@ -286,16 +297,19 @@ func (t *regexpTranslator) translateCharRange() string {
 }
 
 func (t *regexpTranslator) translateClassEscape() string {
-	m := t.consumeToken(classEscape)
-	letter := m[1] + m[2]
-	name := strings.ToLower(m[1]) + m[3] + m[4]
+	match := t.consumeToken(classEscape)
+	letter := match[1] + match[2]
+	name := strings.ToLower(match[1]) + match[3] + match[4]
+
 	members, ok := asciiClasses[name]
 	if !ok {
 		members = `\p{` + name + `}`
 		if !category.MatchString(name) {
-			t.recordError("the class %s is not supported", m[0])
+			t.recordError("the class %s is not supported", match[0])
 		}
 	}
+
+	// An upper-case letter, as in \D or \P{Lower}, negates the class.
 	if letter == strings.ToUpper(letter) {
 		return "[^" + members + "]"
 	}
@@ -304,18 +318,18 @@ func (t *regexpTranslator) translateClassEscape() string {
 
 // translateChar translates one literal character.
 func (t *regexpTranslator) translateChar() string {
-	m := t.consumeToken(charEscape)
+	match := t.consumeToken(charEscape)
 	switch {
-	case m == nil && strings.HasPrefix(t.rest, `\`):
+	case match == nil && strings.HasPrefix(t.rest, `\`):
 		t.recordError("the escape at %q is not supported", t.rest)
 		return ""
-	case m == nil:
+	case match == nil:
 		r, size := utf8.DecodeRuneInString(t.rest)
 		t.rest = t.rest[size:]
 		return quoteRune(r)
-	case m[4] != "":
-		r, _ := utf8.DecodeRuneInString(m[4])
+	case match[4] != "":
+		r, _ := utf8.DecodeRuneInString(match[4])
 		return quoteRune(r)
 	}
-	return m[0]
+	return match[0]
 }

@@ -19,7 +19,12 @@ import (
 // aesEncryptionTypes returns the supported Kerberos encryption types, best first. DES and RC4 are
 // left out because they are insecure (RFC 8429).
 func aesEncryptionTypes() []int32 {
-	return []int32{etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96, etypeID.AES256_CTS_HMAC_SHA384_192, etypeID.AES128_CTS_HMAC_SHA256_128}
+	return []int32{
+		etypeID.AES256_CTS_HMAC_SHA1_96,
+		etypeID.AES128_CTS_HMAC_SHA1_96,
+		etypeID.AES256_CTS_HMAC_SHA384_192,
+		etypeID.AES128_CTS_HMAC_SHA256_128,
+	}
 }
 
 // convertPanicToError calls parse and converts a panic to an error. Some gokrb5 parsers panic on
@@ -38,31 +43,31 @@ func readKeytab(file, pattern string) (*keytab.Keytab, error) {
 	if strings.HasSuffix(pattern, "@") {
 		return nil, fmt.Errorf("%s has no realm: add one, or set default_realm in krb5.conf", pattern)
 	}
-	b, err := os.ReadFile(keytabPath(file))
+
+	data, err := os.ReadFile(keytabPath(file))
 	if err != nil {
 		return nil, err
 	}
 	keys := keytab.New()
 	// Discard gokrb5's error, whose text would reveal the keys.
-	if convertPanicToError(func() error { return keys.Unmarshal(slices.Clip(b)) }) != nil {
+	if convertPanicToError(func() error { return keys.Unmarshal(slices.Clip(data)) }) != nil {
 		return nil, fmt.Errorf("%s is not a keytab, or it is corrupt", file)
 	}
+
+	// Keep the matching AES keys, and note the other principals for the error message.
 	var others []string
-	keys.Entries = slices.DeleteFunc(keys.Entries, func(e keytab.Entry) bool {
-		if !MatchesPrincipal(pattern, e.Principal.String()) {
-			others = append(others, e.Principal.String())
+	keys.Entries = slices.DeleteFunc(keys.Entries, func(entry keytab.Entry) bool {
+		if !MatchesPrincipal(pattern, entry.Principal.String()) {
+			others = append(others, entry.Principal.String())
 			return true
 		}
-		return !slices.Contains(aesEncryptionTypes(), e.Key.KeyType)
+		return !slices.Contains(aesEncryptionTypes(), entry.Key.KeyType)
 	})
 	if len(keys.Entries) == 0 {
 		slices.Sort(others)
-		return nil, fmt.Errorf(
-			"the keytab %s has no AES key of %s. It has keys of: %s",
-			file,
-			pattern,
-			cmp.Or(strings.Join(slices.Compact(others), ", "), "no other principal"),
-		)
+		otherNames := cmp.Or(strings.Join(slices.Compact(others), ", "), "no other principal")
+		return nil, fmt.Errorf("the keytab %s has no AES key of %s. It has keys of: %s",
+			file, pattern, otherNames)
 	}
 	return keys, nil
 }
@@ -86,20 +91,22 @@ func groupKeysByVersion(entries []keytab.Entry) []credentials.Keyset {
 	slices.SortStableFunc(entries, func(a, b keytab.Entry) int {
 		return cmp.Or(cmp.Compare(b.KVNO, a.KVNO), b.Timestamp.Compare(a.Timestamp))
 	})
+
 	var sets []credentials.Keyset
 	var version uint32
 	seen := map[string]bool{}
-	for _, e := range entries {
-		id := fmt.Sprint(e.Key.KeyType, e.Key.KeyValue)
+	for _, entry := range entries {
+		id := fmt.Sprint(entry.Key.KeyType, entry.Key.KeyValue)
 		if seen[id] {
 			continue
 		}
 		seen[id] = true
-		if len(sets) == 0 || e.KVNO != version || hasKeyType(sets[len(sets)-1], e.Key.KeyType) {
+
+		if len(sets) == 0 || entry.KVNO != version || hasKeyType(sets[len(sets)-1], entry.Key.KeyType) {
 			sets = append(sets, nil)
-			version = e.KVNO
+			version = entry.KVNO
 		}
-		sets[len(sets)-1] = append(sets[len(sets)-1], e.Key)
+		sets[len(sets)-1] = append(sets[len(sets)-1], entry.Key)
 	}
 	return sets
 }
@@ -118,18 +125,21 @@ func (c *Config) ticketCachePath(name string) (string, error) {
 	case kind == "FILE":
 		return file, nil
 	}
-	return "", fmt.Errorf("the ticket cache %s is not a file: set KRB5CCNAME=FILE:/tmp/krb5cc_$(id -u), and run kinit again", name)
+	return "", fmt.Errorf("the ticket cache %s is not a file: "+
+		"set KRB5CCNAME=FILE:/tmp/krb5cc_$(id -u), and run kinit again", name)
 }
 
 func readTicketCache(file string) (*credentials.CCache, error) {
-	b, err := os.ReadFile(file)
+	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("there is no Kerberos ticket in %s: run kinit", file)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
+
 	cache := new(credentials.CCache)
-	if err := convertPanicToError(func() error { return cache.Unmarshal(slices.Clip(b)) }); err != nil {
+	if err := convertPanicToError(func() error { return cache.Unmarshal(slices.Clip(data)) }); err != nil {
 		return nil, fmt.Errorf("the ticket cache %s can't be read, so run kinit again: %w", file, err)
 	}
 	return cache, nil

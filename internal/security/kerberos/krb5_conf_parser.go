@@ -37,28 +37,29 @@ var usedSections = []string{"libdefaults", "realms", "domain_realm"}
 
 // readKrb5ConfFiles parses krb5.conf files. It skips missing ones, but fails if all are missing.
 func readKrb5ConfFiles(files []string) (*krb5Profile, error) {
-	p := new(krb5Profile)
+	profile := new(krb5Profile)
 	var missing []error
 	for _, file := range files {
-		err := p.readFile(file, 0)
+		err := profile.readFile(file, 0)
 		if errors.Is(err, fs.ErrNotExist) {
 			missing = append(missing, err)
 		} else if err != nil {
 			return nil, err
 		}
-		p.finalEarlier = slices.Clone(p.finalInFile)
+		profile.finalEarlier = slices.Clone(profile.finalInFile)
 	}
+
 	if len(missing) == len(files) {
 		return nil, errors.Join(missing...)
 	}
-	return p, nil
+	return profile, nil
 }
 
 // findSetting returns the first key = value line at a section path, and whether there is one.
 func (p *krb5Profile) findSetting(path ...string) (relation, bool) {
-	for _, r := range p.relations {
-		if slices.Equal(r.path, path) {
-			return r, true
+	for _, setting := range p.relations {
+		if slices.Equal(setting.path, path) {
+			return setting, true
 		}
 	}
 	return relation{}, false
@@ -78,6 +79,7 @@ func (p *krb5Profile) readFile(file string, includeDepth int) error {
 	if err != nil {
 		return err
 	}
+
 	parser := profileParser{krb5Profile: p}
 	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
 		line = strings.TrimSpace(line)
@@ -113,6 +115,7 @@ func (p *krb5Profile) includeDir(origin, dir string, includeDepth int) error {
 	if err != nil {
 		return p.warnIfIncludeMissing(origin, err)
 	}
+
 	for _, entry := range entries {
 		if entry.IsDir() || !includedName.MatchString(entry.Name()) {
 			continue
@@ -150,6 +153,8 @@ func (p *profileParser) parseLine(line string) error {
 	case p.path == nil:
 		return nil
 	}
+
+	// A brace opens or closes a subsection.
 	pending := p.pending
 	p.pending = ""
 	switch {
@@ -162,6 +167,7 @@ func (p *profileParser) parseLine(line string) error {
 		p.path = p.path[:len(p.path)-1]
 		return nil
 	}
+
 	key, value, ok := strings.Cut(line, "=")
 	key = strings.TrimSpace(key)
 	value = strings.TrimSpace(value)
@@ -171,6 +177,8 @@ func (p *profileParser) parseLine(line string) error {
 	case strings.HasPrefix(value, "{"):
 		return p.beginSubsection(key, value[1:])
 	}
+
+	// A key without a value may begin a subsection whose brace is on the next line.
 	value = parseSettingValue(value)
 	if value == "" {
 		p.pending = key
@@ -188,6 +196,7 @@ func (p *profileParser) beginSection(line string) error {
 	if len(p.path) > 1 {
 		p.warn(p.origin, "a } is missing before this section")
 	}
+
 	name = strings.ToLower(strings.TrimSpace(name))
 	p.path = nil
 	p.pending = ""
@@ -203,6 +212,8 @@ func (p *profileParser) beginSubsection(key, rest string) error {
 	name, final := strings.CutSuffix(key, "*")
 	p.path = append(p.path, unquote(name))
 	p.markSettingFinal(final, p.path)
+
+	// The subsection may also end on this line.
 	rest = strings.TrimSpace(rest)
 	content, closed := strings.CutSuffix(parseSettingValue(rest), "}")
 	if !closed {
@@ -214,11 +225,14 @@ func (p *profileParser) beginSubsection(key, rest string) error {
 func (p *profileParser) addSetting(key, value string) {
 	name, final := strings.CutSuffix(key, "*")
 	path := append(slices.Clone(p.path), strings.ToLower(unquote(name)))
+
+	// Ignore the setting if an earlier file has marked it, or a section around it, as final.
 	for _, prefix := range p.finalEarlier {
 		if len(prefix) <= len(path) && slices.Equal(prefix, path[:len(prefix)]) {
 			return
 		}
 	}
+
 	value, finalValue := strings.CutSuffix(value, "*")
 	p.markSettingFinal(final || finalValue, path)
 	p.relations = append(p.relations, relation{path, strings.TrimSpace(value), p.origin})

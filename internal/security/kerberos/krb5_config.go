@@ -31,48 +31,51 @@ type Config struct {
 // never have addresses, and are neither forwardable nor renewable.
 func ReadConfig(file string) (*Config, error) {
 	file = cmp.Or(file, os.Getenv("KRB5_CONFIG"), "/etc/krb5.conf")
-	p, err := readKrb5ConfFiles(filepath.SplitList(file))
+	profile, err := readKrb5ConfFiles(filepath.SplitList(file))
 	if err != nil {
 		return nil, fmt.Errorf("Kerberos configuration: %w. KRB5_CONFIG selects another file", err)
 	}
+
 	c := &Config{file: file, Config: config.New()}
-	c.applyLibDefaults(p)
-	for _, r := range p.relations {
+	c.applyLibDefaults(profile)
+	for _, setting := range profile.relations {
 		switch {
-		case len(r.path) == 3 && r.path[0] == "realms" && r.path[2] == "kdc":
-			c.addKDCs(p, r)
-		case len(r.path) == 2 && r.path[0] == "domain_realm":
-			c.DomainRealm[r.path[1]] = cmp.Or(c.DomainRealm[r.path[1]], r.value)
+		case len(setting.path) == 3 && setting.path[0] == "realms" && setting.path[2] == "kdc":
+			c.addKDCs(profile, setting)
+		case len(setting.path) == 2 && setting.path[0] == "domain_realm":
+			c.DomainRealm[setting.path[1]] = cmp.Or(c.DomainRealm[setting.path[1]], setting.value)
 		}
 	}
-	c.Warnings = p.warnings
+	c.Warnings = profile.warnings
 	return c, nil
 }
 
-func (c *Config) applyLibDefaults(p *krb5Profile) {
-	d := &c.LibDefaults
-	d.DefaultTktEnctypeIDs = aesEncryptionTypes()
-	d.DefaultTGSEnctypeIDs = aesEncryptionTypes()
-	d.DNSLookupKDC = true
-	text := func(s string) (string, bool) { return s, true }
-	readLibDefaultsSetting(p, "default_realm", text, &d.DefaultRealm)
-	readLibDefaultsSetting(p, "default_ccache_name", text, &c.cacheName)
-	readLibDefaultsSetting(p, "dns_fallback", parseBool, &d.DNSLookupKDC)
-	readLibDefaultsSetting(p, "dns_lookup_kdc", parseBool, &d.DNSLookupKDC)
-	readLibDefaultsSetting(p, "clockskew", parseDuration, &d.Clockskew)
-	readLibDefaultsSetting(p, "ticket_lifetime", parseDuration, &d.TicketLifetime)
-	readLibDefaultsSetting(p, "udp_preference_limit", parseNonNegativeInt, &d.UDPPreferenceLimit)
+func (c *Config) applyLibDefaults(profile *krb5Profile) {
+	defaults := &c.LibDefaults
+	defaults.DefaultTktEnctypeIDs = aesEncryptionTypes()
+	defaults.DefaultTGSEnctypeIDs = aesEncryptionTypes()
+	defaults.DNSLookupKDC = true
+
+	parseString := func(s string) (string, bool) { return s, true }
+	readLibDefaultsSetting(profile, "default_realm", parseString, &defaults.DefaultRealm)
+	readLibDefaultsSetting(profile, "default_ccache_name", parseString, &c.cacheName)
+	readLibDefaultsSetting(profile, "dns_fallback", parseBool, &defaults.DNSLookupKDC)
+	readLibDefaultsSetting(profile, "dns_lookup_kdc", parseBool, &defaults.DNSLookupKDC)
+	readLibDefaultsSetting(profile, "clockskew", parseDuration, &defaults.Clockskew)
+	readLibDefaultsSetting(profile, "ticket_lifetime", parseDuration, &defaults.TicketLifetime)
+	readLibDefaultsSetting(profile, "udp_preference_limit", parseNonNegativeInt, &defaults.UDPPreferenceLimit)
 }
 
 // readLibDefaultsSetting parses a [libdefaults] value into dst, unless it is missing or invalid.
-func readLibDefaultsSetting[T any](p *krb5Profile, key string, parse func(string) (T, bool), dst *T) {
-	r, ok := p.findSetting("libdefaults", key)
+func readLibDefaultsSetting[T any](profile *krb5Profile, key string, parse func(string) (T, bool), dst *T) {
+	setting, ok := profile.findSetting("libdefaults", key)
 	if !ok {
 		return
 	}
-	value, ok := parse(r.value)
+
+	value, ok := parse(setting.value)
 	if !ok {
-		p.warn(r.origin, "%s = %s is invalid, so %v is used", key, r.value, *dst)
+		profile.warn(setting.origin, "%s = %s is invalid, so %v is used", key, setting.value, *dst)
 		return
 	}
 	*dst = value
@@ -93,8 +96,8 @@ func parseNonNegativeInt(text string) (int, bool) {
 	return n, err == nil && n >= 0
 }
 
-// durationForms match krb5.conf's duration formats, capturing days, hours, minutes and seconds: "1d
-// 2h 3m 4s" (each part optional), "3600", "2:03", "2:03:04" and "1-2:03:04".
+// durationForms match krb5.conf's duration formats, capturing days, hours, minutes and seconds:
+// "1d 2h 3m 4s" (each part optional), "3600", "2:03", "2:03:04" and "1-2:03:04".
 var durationForms = []*regexp.Regexp{
 	regexp.MustCompile(`^(?:(\d{1,4})d)?(?:(\d{1,6})h)?(?:(\d{1,7})m)?(?:(\d{1,9})s?)?$`),
 	regexp.MustCompile(`^(?:(\d{1,4})-)?(\d{1,6}):(\d\d?)(?::(\d\d?))?$`),
@@ -107,6 +110,7 @@ func parseDuration(text string) (time.Duration, bool) {
 		if parts == nil {
 			continue
 		}
+
 		var total time.Duration
 		for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {
 			n, _ := strconv.Atoi(parts[i+1]) // an omitted part parses as 0
@@ -118,18 +122,21 @@ func parseDuration(text string) (time.Duration, bool) {
 }
 
 // addKDCs adds the KDC addresses of one "kdc =" line to the realm that contains the line.
-func (c *Config) addKDCs(p *krb5Profile, r relation) {
-	i := slices.IndexFunc(c.Realms, func(realm config.Realm) bool { return realm.Realm == r.path[1] })
+func (c *Config) addKDCs(profile *krb5Profile, setting relation) {
+	i := slices.IndexFunc(c.Realms, func(realm config.Realm) bool { return realm.Realm == setting.path[1] })
 	if i < 0 {
 		i = len(c.Realms)
-		c.Realms = append(c.Realms, config.Realm{Realm: r.path[1]})
+		c.Realms = append(c.Realms, config.Realm{Realm: setting.path[1]})
 	}
-	for addr := range strings.FieldsSeq(strings.ReplaceAll(r.value, ",", " ")) {
-		addr = strings.TrimPrefix(strings.TrimPrefix(addr, "tcp/"), "udp/") // strip Heimdal's protocol prefix
+
+	for addr := range strings.FieldsSeq(strings.ReplaceAll(setting.value, ",", " ")) {
+		// Strip Heimdal's protocol prefix.
+		addr = strings.TrimPrefix(strings.TrimPrefix(addr, "tcp/"), "udp/")
 		if strings.Contains(addr, "/") {
-			p.warn(r.origin, "the KDC %s is skipped: want HOST or HOST:PORT", addr)
+			profile.warn(setting.origin, "the KDC %s is skipped: want HOST or HOST:PORT", addr)
 			continue
 		}
+
 		host, port, err := net.SplitHostPort(addr)
 		if err != nil {
 			host = strings.Trim(addr, "[]")
@@ -170,11 +177,17 @@ func (c *Config) RealmForHost(host string) string {
 // otherwise Java's default ticket cache path.
 func (c *Config) defaultTicketCachePath() string {
 	uid := strconv.Itoa(os.Getuid())
-	file := strings.NewReplacer("%{uid}", uid, "%{euid}", strconv.Itoa(os.Geteuid()), "%{USERID}", uid,
-		"%{username}", os.Getenv("USER"), "%{TEMP}", os.TempDir(), "%{null}", "").
-		Replace(strings.TrimPrefix(c.cacheName, "FILE:"))
-	_, err := os.Stat(file)
-	if err == nil {
+	parameters := strings.NewReplacer(
+		"%{uid}", uid,
+		"%{euid}", strconv.Itoa(os.Geteuid()),
+		"%{USERID}", uid,
+		"%{username}", os.Getenv("USER"),
+		"%{TEMP}", os.TempDir(),
+		"%{null}", "",
+	)
+	file := parameters.Replace(strings.TrimPrefix(c.cacheName, "FILE:"))
+
+	if _, err := os.Stat(file); err == nil {
 		return file
 	}
 	return "/tmp/krb5cc_" + uid

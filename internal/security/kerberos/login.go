@@ -45,9 +45,16 @@ type ticket struct {
 	authenticated         time.Time // authentication time by the KDC's clock
 }
 
-func ticketFromReply(r *messages.KDCRepFields) ticket {
-	p := &r.DecryptedEncPart
-	return ticket{r.Ticket, p.Key, time.Now(), p.EndTime, p.RenewTill, p.AuthTime}
+func ticketFromReply(reply *messages.KDCRepFields) ticket {
+	part := &reply.DecryptedEncPart
+	return ticket{
+		Ticket:        reply.Ticket,
+		key:           part.Key,
+		start:         time.Now(),
+		end:           part.EndTime,
+		renewTill:     part.RenewTill,
+		authenticated: part.AuthTime,
+	}
 }
 
 // refreshTime returns the time at which four fifths of the ticket's lifetime have passed.
@@ -75,6 +82,7 @@ func LoginFromTicketCache(conf *Config, name string) (*Login, error) {
 	if err != nil {
 		return nil, authErrorf("%v", err)
 	}
+
 	l := &Login{conf: conf, cache: file, tickets: map[string]ticket{}}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,8 +113,8 @@ func (l *Login) EnsureTGT() error {
 // ClockSkew logs in with the keytab and returns how far the KDC's clock is ahead, to the second.
 func (l *Login) ClockSkew() (ahead time.Duration, err error) {
 	err = convertPanicToError(func() error {
-		t, err := l.fetchTGTWithKeytab()
-		ahead = t.authenticated.Sub(t.start.Truncate(time.Second))
+		tgt, err := l.fetchTGTWithKeytab()
+		ahead = tgt.authenticated.Sub(tgt.start.Truncate(time.Second))
 		return err
 	})
 	return ahead, err
@@ -124,6 +132,7 @@ func (l *Login) Close() {
 	if l == nil {
 		return
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
@@ -146,8 +155,8 @@ func (l *Login) addRealmToServicePrincipal(service string) string {
 		return service
 	}
 	_, host := ServiceAndHost(service)
-	_, own := splitRealm(l.principal)
-	return service + "@" + cmp.Or(l.conf.RealmForHost(host), own)
+	_, ownRealm := splitRealm(l.principal)
+	return service + "@" + cmp.Or(l.conf.RealmForHost(host), ownRealm)
 }
 
 func (l *Login) getOrFetchTicket(service string) (ticket, error) {
@@ -162,36 +171,39 @@ func (l *Login) getOrFetchTicket(service string) (ticket, error) {
 
 // getOrFetchTicketLocked returns a cached ticket or fetches a new one. If the KDC is unreachable,
 // the old ticket is used until it expires.
-func (l *Login) getOrFetchTicketLocked(service string) (t ticket, err error) {
+func (l *Login) getOrFetchTicketLocked(service string) (fetched ticket, err error) {
 	old := l.tickets[service]
 	if time.Now().Before(old.refreshTime()) {
 		return old, nil
 	}
+
 	err = convertPanicToError(func() (err error) {
 		switch {
 		case service != l.ticketGrantingServicePrincipal():
-			t, err = l.requestServiceTicketLocked(service)
+			fetched, err = l.requestServiceTicketLocked(service)
 		case l.keytab != "":
-			t, err = l.fetchTGTWithKeytab()
+			fetched, err = l.fetchTGTWithKeytab()
 		default:
-			t, err = l.cachedTGTLocked()
+			fetched, err = l.cachedTGTLocked()
 		}
 		return err
 	})
 	if err == nil {
-		l.tickets[service] = t
+		l.tickets[service] = fetched
 	} else if time.Now().Before(old.end) {
 		return old, nil
 	}
-	return t, err
+	return fetched, err
 }
 
 // newKDCClient returns a single-use gokrb5 client, which avoids gokrb5's renewal goroutines.
 func (l *Login) newKDCClient(keys credentials.Keyset) *client.Client {
 	name, realm := splitRealm(l.principal)
-	c := client.NewWithKeytab(name, realm, keytab.New(), l.conf.cloneForKDCClient(), client.DisablePAFXFAST(true))
-	c.Credentials.WithEncryptionKey(keys...) // pass keys, not a keytab, so that gokrb5 ignores key versions
-	return c
+	conf := l.conf.cloneForKDCClient()
+	kdc := client.NewWithKeytab(name, realm, keytab.New(), conf, client.DisablePAFXFAST(true))
+	// Pass keys, not a keytab, so that gokrb5 ignores key versions.
+	kdc.Credentials.WithEncryptionKey(keys...)
+	return kdc
 }
 
 // fetchTGTWithKeytab obtains a ticket-granting ticket. It rereads the keytab each time, because an
@@ -204,36 +216,47 @@ func (l *Login) fetchTGTWithKeytab() (ticket, error) {
 	if err != nil {
 		return ticket{}, err
 	}
+
 	for _, set := range groupKeysByVersion(keys.Entries) {
-		var t ticket
-		t, err = l.fetchTGTWithKeys(set)
+		var tgt ticket
+		tgt, err = l.fetchTGTWithKeys(set)
 		if err == nil {
-			return t, nil
+			return tgt, nil
 		}
 		if !isWrongKeyError(err) {
 			break
 		}
 	}
-	return ticket{}, fmt.Errorf("login with the keytab %s at the KDC configured in %s: %w", l.keytab, l.conf.file, explainKDCError(err))
+	return ticket{}, fmt.Errorf("login with the keytab %s at the KDC configured in %s: %w",
+		l.keytab, l.conf.file, explainKDCError(err))
 }
 
 func (l *Login) fetchTGTWithKeys(keys credentials.Keyset) (ticket, error) {
 	name, realm := splitRealm(l.principal)
-	req, err := messages.NewASReqForTGT(realm, l.conf.Config, types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, name))
+	clientName := types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, name)
+	req, err := messages.NewASReqForTGT(realm, l.conf.Config, clientName)
 	if err != nil {
 		return ticket{}, err
 	}
-	req.ReqBody.EType = slices.DeleteFunc(aesEncryptionTypes(), func(typ int32) bool { return !hasKeyType(keys, typ) })
-	c := l.newKDCClient(keys)
-	defer c.Destroy()
-	reply, err := c.ASExchange(realm, req, 0)
+	req.ReqBody.EType = slices.DeleteFunc(aesEncryptionTypes(), func(keyType int32) bool {
+		return !hasKeyType(keys, keyType)
+	})
+
+	kdc := l.newKDCClient(keys)
+	defer kdc.Destroy()
+	reply, err := kdc.ASExchange(realm, req, 0)
 	return ticketFromReply(&reply.KDCRepFields), err
 }
 
 // isWrongKeyError reports whether a login failed because the KDC has a different key.
 func isWrongKeyError(err error) bool {
-	causes := []string{"KDC_ERR_PREAUTH_FAILED", "KDC_ERR_ETYPE_NOSUPP", "KRB_AP_ERR_BAD_INTEGRITY",
-		"error decrypting", "matching key not found"}
+	causes := []string{
+		"KDC_ERR_PREAUTH_FAILED",
+		"KDC_ERR_ETYPE_NOSUPP",
+		"KRB_AP_ERR_BAD_INTEGRITY",
+		"error decrypting",
+		"matching key not found",
+	}
 	return slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(err.Error(), cause) })
 }
 
@@ -241,8 +264,8 @@ func isWrongKeyError(err error) bool {
 // first fetches a cross-realm ticket-granting ticket.
 func (l *Login) requestServiceTicketLocked(service string) (ticket, error) {
 	_, realm := splitRealm(service)
-	_, own := splitRealm(l.principal)
-	tgt, err := l.getOrFetchTicketLocked("krbtgt/" + realm + "@" + own)
+	_, ownRealm := splitRealm(l.principal)
+	tgt, err := l.getOrFetchTicketLocked("krbtgt/" + realm + "@" + ownRealm)
 	if err != nil {
 		return ticket{}, err
 	}
@@ -251,9 +274,11 @@ func (l *Login) requestServiceTicketLocked(service string) (ticket, error) {
 
 func (l *Login) sendTGSRequest(service string, tgt *ticket, renew bool) (ticket, error) {
 	name, realm := splitRealm(service)
-	c := l.newKDCClient(nil)
-	defer c.Destroy()
-	_, reply, err := c.TGSREQGenerateAndExchange(types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, name), realm, tgt.Ticket, tgt.key, renew)
+	kdc := l.newKDCClient(nil)
+	defer kdc.Destroy()
+
+	serviceName := types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, name)
+	_, reply, err := kdc.TGSREQGenerateAndExchange(serviceName, realm, tgt.Ticket, tgt.key, renew)
 	return ticketFromReply(&reply.KDCRepFields), explainKDCError(err)
 }
 
@@ -262,21 +287,28 @@ func explainKDCError(err error) error {
 	if err == nil {
 		return nil
 	}
-	text := err.Error()
-	for _, known := range [][2]string{
+
+	hints := []struct{ symptom, advice string }{
 		{"no KDCs defined", "krb5.conf names no KDC for the realm: add one under [realms]"},
 		{"lookup _kerberos._", "neither krb5.conf nor DNS names a KDC for the realm: add one under [realms]"},
 		{"Networking_Error", "no KDC responds: start it, or correct the line kdc in krb5.conf"},
 		{"KRB_AP_ERR_SKEW", "the clocks of this machine and the KDC differ: run NTP"},
 		{"KRB_AP_ERR_TKT_EXPIRED", "the ticket has expired: run kinit"},
-		{"when requesting for krbtgt/", "the service is in another realm, and the KDC has no trust with it: use a principal of that realm, or add the trust"},
-		{"KDC_ERR_S_PRINCIPAL_UNKNOWN", "the KDC doesn't know the service: add its principal, or call the server by the name in its principal"},
+		{"when requesting for krbtgt/", "the service is in another realm, and the KDC has no trust with it: " +
+			"use a principal of that realm, or add the trust"},
+		{"KDC_ERR_S_PRINCIPAL_UNKNOWN", "the KDC doesn't know the service: " +
+			"add its principal, or call the server by the name in its principal"},
 		{"KDC_ERR_C_PRINCIPAL_UNKNOWN", "the KDC doesn't know the principal: add it with kadmin addprinc"},
 		{"KDC_ERR_PREAUTH_FAILED", keyMismatchHint},
 		{"password/keytab incorrect", keyMismatchHint},
-	} {
-		if strings.Contains(text, known[0]) {
-			return fmt.Errorf("%s (%s)", known[1], strings.TrimSpace(text[max(0, strings.LastIndex(text, "KRB Error:"), strings.LastIndex(text, "dial ")):]))
+	}
+
+	text := err.Error()
+	for _, hint := range hints {
+		if strings.Contains(text, hint.symptom) {
+			// Quote only the innermost cause: the KDC's error, or the network's.
+			causeStart := max(0, strings.LastIndex(text, "KRB Error:"), strings.LastIndex(text, "dial "))
+			return fmt.Errorf("%s (%s)", hint.advice, strings.TrimSpace(text[causeStart:]))
 		}
 	}
 	return err
@@ -288,11 +320,11 @@ const keyMismatchHint = "the KDC has a different key: regenerate the keytab with
 // one from the ticket cache.
 func (l *Login) cachedTGTLocked() (ticket, error) {
 	err := l.readTicketCacheLocked()
-	t := l.tickets[l.ticketGrantingServicePrincipal()]
-	if err == nil && !time.Now().Before(t.end) {
+	tgt := l.tickets[l.ticketGrantingServicePrincipal()]
+	if err == nil && !time.Now().Before(tgt.end) {
 		err = fmt.Errorf("the ticket in %s has expired: run kinit", l.cache)
 	}
-	return t, err
+	return tgt, err
 }
 
 func (l *Login) readTicketCacheLocked() error {
@@ -300,17 +332,21 @@ func (l *Login) readTicketCacheLocked() error {
 	if err != nil {
 		return err
 	}
+
 	owner := cache.GetClientPrincipalName().PrincipalNameString() + "@" + cache.GetClientRealm()
 	if l.principal == "" {
 		l.principal = owner
 	} else if owner != l.principal {
 		return fmt.Errorf("%s now has the tickets of %s", l.cache, owner)
 	}
-	for _, e := range cache.GetEntries() {
-		service := e.Server.PrincipalName.PrincipalNameString() + "@" + e.Server.Realm
-		t := ticket{key: e.Key, start: e.AuthTime, end: e.EndTime, renewTill: e.RenewTill}
-		if t.end.After(l.tickets[service].end) && convertPanicToError(func() error { return t.Unmarshal(e.Ticket) }) == nil {
-			l.tickets[service] = t
+
+	// Adopt each ticket that is well-formed and outlasts the one in memory.
+	for _, entry := range cache.GetEntries() {
+		service := entry.Server.PrincipalName.PrincipalNameString() + "@" + entry.Server.Realm
+		stored := ticket{key: entry.Key, start: entry.AuthTime, end: entry.EndTime, renewTill: entry.RenewTill}
+		outlasts := stored.end.After(l.tickets[service].end)
+		if outlasts && convertPanicToError(func() error { return stored.Unmarshal(entry.Ticket) }) == nil {
+			l.tickets[service] = stored
 		}
 	}
 	l.scheduleRenewalLocked()
@@ -323,10 +359,11 @@ func (l *Login) scheduleRenewalLocked() {
 	if l.renewal != nil {
 		l.renewal.Stop()
 	}
-	t := l.tickets[l.ticketGrantingServicePrincipal()]
-	left := time.Until(t.end)
-	if !l.closed && t.renewTill.After(t.end) && left > time.Second {
-		delay := max(time.Until(t.refreshTime()), left/4)
+
+	tgt := l.tickets[l.ticketGrantingServicePrincipal()]
+	left := time.Until(tgt.end)
+	if !l.closed && tgt.renewTill.After(tgt.end) && left > time.Second {
+		delay := max(time.Until(tgt.refreshTime()), left/4)
 		l.renewAt = time.Now().Round(0).Add(delay)
 		l.renewal = time.AfterFunc(min(delay, renewalCheckInterval), l.renewTGTIfDue)
 	}
@@ -342,6 +379,7 @@ func (l *Login) renewTGTIfDue() {
 		l.renewal.Reset(min(delay, renewalCheckInterval))
 	}
 	l.mu.Unlock()
+
 	if delay <= 0 {
 		l.renewTGT()
 	}
@@ -350,13 +388,16 @@ func (l *Login) renewTGTIfDue() {
 func (l *Login) renewTGT() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	old := l.tickets[l.ticketGrantingServicePrincipal()]
+
+	service := l.ticketGrantingServicePrincipal()
+	old := l.tickets[service]
+
 	// Ignore a failed renewal: it is retried later, and callers see an error only if the ticket
 	// expires.
 	_ = convertPanicToError(func() error {
-		t, err := l.sendTGSRequest(l.ticketGrantingServicePrincipal(), &old, true)
+		renewed, err := l.sendTGSRequest(service, &old, true)
 		if err == nil {
-			l.tickets[l.ticketGrantingServicePrincipal()] = t
+			l.tickets[service] = renewed
 		}
 		return err
 	})

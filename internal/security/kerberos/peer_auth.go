@@ -21,36 +21,42 @@ type Peer struct {
 //	server   its principal            AP-REP                       signed binding
 //	client                   ticket               signed binding
 func (p *Peer) Authenticate(conn io.ReadWriter, binding []byte, isClient bool) error {
-	stream, begin := &messageStream{conn: conn}, p.acceptGSSContext
+	stream := &messageStream{conn: conn}
+	begin := p.acceptGSSContext
 	if isClient {
 		begin = p.initiateGSSContext
 	}
-	c, err := begin(stream)
+	gssContext, err := begin(stream)
 	if err != nil {
 		return err
 	}
-	own, err := c.Wrap(nil, binding, false)
+
+	// The client sends its signed binding first. The server replies only after verifying it.
+	ownToken, err := gssContext.Wrap(nil, binding, false)
 	if err != nil {
 		return err
 	}
 	if isClient {
-		stream.writeMessage(own)
+		stream.writeMessage(ownToken)
 	}
-	token := stream.readMessage()
+	peerToken := stream.readMessage()
 	if stream.err != nil {
 		return stream.err
 	}
-	if other, err := c.Unwrap(token, false); err != nil || !bytes.Equal(other, binding) {
-		return authErrorf("the authenticator of %s was created for another connection", c.Peer)
+
+	peerBinding, err := gssContext.Unwrap(peerToken, false)
+	if err != nil || !bytes.Equal(peerBinding, binding) {
+		return authErrorf("the authenticator of %s was created for another connection", gssContext.Peer)
 	}
 	if !isClient {
-		stream.writeMessage(own)
+		stream.writeMessage(ownToken)
 	}
 	return stream.err
 }
 
 func (p *Peer) checkPrincipalAllowed(principal string) error {
-	if !slices.ContainsFunc(p.Others, func(pattern string) bool { return MatchesPrincipal(pattern, principal) }) {
+	matches := func(pattern string) bool { return MatchesPrincipal(pattern, principal) }
+	if !slices.ContainsFunc(p.Others, matches) {
 		return authErrorf("the peer is %q, but only %q is allowed", principal, p.Others)
 	}
 	return nil
@@ -64,6 +70,7 @@ func (p *Peer) initiateGSSContext(stream *messageStream) (*Context, error) {
 	if err := p.checkPrincipalAllowed(service); err != nil {
 		return nil, err
 	}
+
 	initiation, err := p.Login.InitiateGSSContext(service)
 	if err != nil {
 		return nil, err
@@ -83,14 +90,15 @@ func (p *Peer) acceptGSSContext(stream *messageStream) (*Context, error) {
 	if stream.err != nil {
 		return nil, stream.err
 	}
-	c, reply, err := p.Acceptor.Accept(token)
+
+	gssContext, reply, err := p.Acceptor.Accept(token)
 	if err == nil {
-		err = p.checkPrincipalAllowed(c.Peer)
+		err = p.checkPrincipalAllowed(gssContext.Peer)
 	}
 	if err == nil {
 		stream.writeMessage(reply)
 	}
-	return c, err
+	return gssContext, err
 }
 
 // messageStream exchanges messages with a two-byte length prefix. It does nothing after an error.

@@ -70,19 +70,22 @@ const ruleSyntax = `^\s*(?:DEFAULT|RULE:\[(\d+):([^\]]*)\](\([^)]*\))?(?:(s/[^/]
 // ParseRules parses auth_to_local rules separated by white space. DEFAULT maps principals of the
 // default realm to their first component.
 func ParseRules(text, defaultRealm string) (*Rules, error) {
-	r, syntax := &Rules{realm: defaultRealm}, regexp.MustCompile(ruleSyntax)
+	rules := &Rules{realm: defaultRealm}
+	syntax := regexp.MustCompile(ruleSyntax)
 	for text = strings.TrimSpace(text); text != ""; {
-		m := syntax.FindStringSubmatch(text)
-		if m == nil {
+		match := syntax.FindStringSubmatch(text)
+		if match == nil {
 			return nil, fmt.Errorf("Invalid rule: %s", strings.TrimSpace(text))
 		}
-		one, err := parseRule(m)
+		parsed, err := parseRule(match)
 		if err != nil {
-			return nil, fmt.Errorf("Invalid rule: %s: %w", strings.TrimSpace(m[0]), err)
+			return nil, fmt.Errorf("Invalid rule: %s: %w", strings.TrimSpace(match[0]), err)
 		}
-		r.rules, text = append(r.rules, one), text[len(m[0]):]
+
+		rules.rules = append(rules.rules, parsed)
+		text = text[len(match[0]):]
 	}
-	return r, nil
+	return rules, nil
 }
 
 // parseRule builds an auth_to_local rule from the submatches of the regexp ruleSyntax. The rule's
@@ -92,7 +95,13 @@ func parseRule(submatches []string) (r rule, err error) {
 	if submatches[1] == "" {
 		return rule{isDefault: true}, nil
 	}
-	r = rule{format: submatches[2], to: submatches[5], all: submatches[6] != "", lower: submatches[7] != ""}
+
+	r = rule{
+		format: submatches[2],
+		to:     submatches[5],
+		all:    submatches[6] != "",
+		lower:  submatches[7] != "",
+	}
 	r.components, err = strconv.Atoi(submatches[1])
 	if err == nil && submatches[3] != "" {
 		r.match, err = compileJavaRegexp(submatches[3][1:len(submatches[3])-1], true)
@@ -116,30 +125,35 @@ func (r *Rules) ShortName(principal string) (string, error) {
 	if principal == parts[0] {
 		return principal, nil
 	}
+
 	for i := range r.rules {
 		user, ok, err := r.rules[i].mapPrincipalToUser(parts, realm, r.realm)
 		if err != nil {
 			return "", dfs.Errorf(dfs.Permission, "auth_to_local rule %d fails for %s: %v", i+1, principal, err)
 		}
-		if ok && (user == "" || strings.ContainsAny(user, "/@")) {
+		if !ok {
+			continue
+		}
+		if user == "" || strings.ContainsAny(user, "/@") {
 			return "", dfs.Errorf(dfs.Permission, "Non-simple name %s after auth_to_local rule %d", user, i+1)
 		}
-		if ok {
-			return user, nil
-		}
+		return user, nil
 	}
 	return "", dfs.Errorf(dfs.Permission, "No rules applied to %s", principal)
 }
 
 // mapPrincipalToUser returns the user for a principal, and reports whether the rule applies. As in
 // Hadoop, an invalid $n reference is an error only when the rule is applied.
-func (r *rule) mapPrincipalToUser(parts []string, realm, defaultRealm string) (user string, ok bool, err error) {
+func (r *rule) mapPrincipalToUser(
+	parts []string, realm, defaultRealm string,
+) (user string, ok bool, err error) {
 	if r.isDefault {
 		return parts[0], realm != "" && realm == defaultRealm, nil
 	}
 	if r.components != len(parts) {
 		return "", false, nil
 	}
+
 	user, err = expandRuleFormat(r.format, append([]string{realm}, parts...))
 	ok = err == nil
 	if ok && r.match != nil {
@@ -159,8 +173,8 @@ var formatParameter = regexp.MustCompile(`\$\d*`)
 // expandRuleFormat replaces $0 with the realm, and $1 and $2 with the components of a principal.
 func expandRuleFormat(format string, values []string) (name string, err error) {
 	name = formatParameter.ReplaceAllStringFunc(format, func(parameter string) string {
-		i, invalid := strconv.Atoi(parameter[1:])
-		if invalid != nil || i >= len(values) {
+		i, parseErr := strconv.Atoi(parameter[1:])
+		if parseErr != nil || i >= len(values) {
 			err = fmt.Errorf("%s in %s is not one of $0 to $%d", parameter, format, len(values)-1)
 			return ""
 		}

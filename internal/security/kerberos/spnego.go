@@ -28,12 +28,17 @@ func formatNegotiateHeader(token []byte) string {
 // NegotiateAuthHeader returns the Authorization header value for one request to the service
 // HTTP/host.
 func (l *Login) NegotiateAuthHeader(host string) (string, error) {
-	i, err := l.InitiateGSSContext("HTTP/" + strings.ToLower(host))
+	initiation, err := l.InitiateGSSContext("HTTP/" + strings.ToLower(host))
 	if err != nil {
 		return "", err
 	}
-	offer, err := asn1.Marshal(negTokenInit{Mechanisms: []asn1.RawValue{{FullBytes: []byte(krb5MechOID)}}, Token: i.Token})
-	return formatNegotiateHeader(encodeGSSToken(spnegoOID, encodeDER(asn1.ClassContextSpecific, 0, offer))), err
+
+	offer, err := asn1.Marshal(negTokenInit{
+		Mechanisms: []asn1.RawValue{{FullBytes: []byte(krb5MechOID)}},
+		Token:      initiation.Token,
+	})
+	token := encodeGSSToken(spnegoOID, encodeDER(asn1.ClassContextSpecific, 0, offer))
+	return formatNegotiateHeader(token), err
 }
 
 // AcceptNegotiate verifies the Kerberos token in an HTTP Authorization header. It returns the
@@ -44,18 +49,22 @@ func (a *Acceptor) AcceptNegotiate(authorization string) (principal, reply strin
 	if err != nil || !strings.EqualFold(scheme, Scheme) {
 		return "", "", authErrorf("the Authorization header has no Kerberos token")
 	}
+
 	var offer negTokenInit
 	envelope, enveloped := decodeGSSToken(spnegoOID, token)
 	if enveloped {
-		if _, err := asn1.UnmarshalWithParams(envelope, &offer, "explicit,tag:0"); err != nil || len(offer.Mechanisms) == 0 {
+		_, err := asn1.UnmarshalWithParams(envelope, &offer, "explicit,tag:0")
+		if err != nil || len(offer.Mechanisms) == 0 {
 			return "", "", authErrorf("the SPNEGO token is malformed")
 		}
 		token = offer.Token
 	}
-	c, replyToken, err := a.Accept(token)
+
+	gssContext, replyToken, err := a.Accept(token)
 	if err != nil {
 		return "", "", err
 	}
+
 	// Echo the mechanism OID that the client offered, because Windows uses a nonstandard one for
 	// Kerberos.
 	if enveloped {
@@ -64,7 +73,7 @@ func (a *Acceptor) AcceptNegotiate(authorization string) (principal, reply strin
 	if replyToken != nil {
 		reply = formatNegotiateHeader(replyToken)
 	}
-	return c.Peer, reply, nil
+	return gssContext.Peer, reply, nil
 }
 
 // encodeNegTokenResp encodes the SPNEGO message that tells a client that it was authenticated.
