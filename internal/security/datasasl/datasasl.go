@@ -81,34 +81,42 @@ type NoHandshakeError struct {
 
 // Error returns a message that names the security setting that the peer must enable.
 func (e *NoHandshakeError) Error() string {
-	return fmt.Sprintf("Received %x instead of %x from client. This DataNode has %s: the client needs Kerberos and the same setting", e.First, magic, e.setting)
+	return fmt.Sprintf("Received %x instead of %x from client. "+
+		"This DataNode has %s: the client needs Kerberos and the same setting",
+		e.First, magic, e.setting)
 }
 
 // AcceptHandshake performs the DataNode's side of the handshake and returns the secured connection.
 // The caller must set a deadline first, and close nc on error. An unauthenticated peer costs two
 // buffers of a few KiB and one HMAC.
 func (c *Config) AcceptHandshake(nc net.Conn, ring *token.BlockKeyRing) (net.Conn, error) {
-	d := newHandshakeConn(nc)
-	first, err := d.in.Peek(len(magic))
+	conn := newHandshakeConn(nc)
+	first, err := conn.in.Peek(len(magic))
 	if err != nil {
 		return nil, err
 	}
 	if string(first) != magic {
 		return nil, &NoHandshakeError{[4]byte(first), c.SettingThatRequiresHandshake()}
 	}
-	_, _ = d.in.Discard(len(magic)) // Discard cannot fail: the magic number is already buffered
-	secured, err := c.runServerHandshake(d, ring)
+	_, _ = conn.in.Discard(len(magic)) // Discard cannot fail: the magic number is already buffered
+
+	secured, err := c.runServerHandshake(conn, ring)
 	if dfs.Is(err, dfs.Authentication) || dfs.Is(err, dfs.InvalidToken) {
-		refusal := &message{status: statusError, text: err.Error(), badToken: dfs.Is(err, dfs.InvalidToken) && !c.Encrypt}
-		if r, ok := errors.AsType[*token.RejectedError](err); ok && c.Encrypt && r.Cause == token.CauseUnknownKey {
+		refusal := &message{
+			status:   statusError,
+			text:     err.Error(),
+			badToken: dfs.Is(err, dfs.InvalidToken) && !c.Encrypt,
+		}
+		rejected, ok := errors.AsType[*token.RejectedError](err)
+		if ok && c.Encrypt && rejected.Cause == token.CauseUnknownKey {
 			refusal.status = statusUnknownKey
 		}
-		_ = d.send(nil, refusal) // ignore a failure to send the error: the connection closes anyway
+		_ = conn.send(nil, refusal) // ignore a failure to send the error: the connection closes anyway
 	}
 	return secured, err
 }
 
-func (c *Config) runServerHandshake(d *handshakeConn, ring *token.BlockKeyRing) (net.Conn, error) {
+func (c *Config) runServerHandshake(conn *handshakeConn, ring *token.BlockKeyRing) (net.Conn, error) {
 	server := &sasl.DigestServer{
 		Realm:    realm,
 		URI:      uri,
@@ -119,29 +127,40 @@ func (c *Config) runServerHandshake(d *handshakeConn, ring *token.BlockKeyRing) 
 		server.Levels, server.Cipher = dfs.ProtectPrivacy, c.Cipher
 		server.Password = func(user string) (string, error) { return passwordFromEncryptionKey(ring, user) }
 	}
+
 	// Ignore any protection level in the client's first message, which is unauthenticated. The
 	// DataNode's settings decide.
-	if _, err := d.receive(); err != nil {
+	if _, err := conn.receive(); err != nil {
 		return nil, err
 	}
+
 	challenge, _, err := server.Step(nil)
 	if err != nil {
 		return nil, err
 	}
-	response, err := d.sendAndReceive(nil, &message{payload: challenge})
+
+	response, err := conn.sendAndReceive(nil, &message{payload: challenge})
 	if err != nil {
 		return nil, err
 	}
-	proof, session, err := server.Step(response.payload)
+	rspauth, session, err := server.Step(response.payload)
 	if err != nil {
 		return nil, err
 	}
+
 	if session.Level != dfs.ProtectPrivacy || !c.AES || response.aes == nil {
-		return applySecurityLayer(d.nc, session.Layer), d.send(nil, &message{payload: proof})
+		return applySecurityLayer(conn.nc, session.Layer), conn.send(nil, &message{payload: rspauth})
 	}
-	size := cmp.Or(c.AESBits, 128) / 8
-	keys := aesKeys{inKey: randomBytes(size), inIV: randomBytes(ivSize), outKey: randomBytes(size), outIV: randomBytes(ivSize)}
-	secured, err := newAESConn(d.nc, keys.inKey, keys.inIV, keys.outKey, keys.outIV)
+
+	// Switch to AES. The new keys travel to the client inside the DIGEST-MD5 security layer.
+	keySize := cmp.Or(c.AESBits, 128) / 8
+	keys := aesKeys{
+		inKey:  randomBytes(keySize),
+		inIV:   randomBytes(ivSize),
+		outKey: randomBytes(keySize),
+		outIV:  randomBytes(ivSize),
+	}
+	secured, err := newAESConn(conn.nc, keys.inKey, keys.inIV, keys.outKey, keys.outIV)
 	for _, key := range []*[]byte{&keys.inKey, &keys.outKey} {
 		if err == nil {
 			*key, err = session.Layer.Wrap(nil, *key)
@@ -150,7 +169,7 @@ func (c *Config) runServerHandshake(d *handshakeConn, ring *token.BlockKeyRing) 
 	if err != nil {
 		return nil, err
 	}
-	return secured, d.send(nil, &message{payload: proof, aes: &keys})
+	return secured, conn.send(nil, &message{payload: rspauth, aes: &keys})
 }
 
 func randomBytes(n int) []byte {
@@ -162,7 +181,8 @@ func randomBytes(n int) []byte {
 func passwordFromBlockToken(ring *token.BlockKeyRing, user string) (string, error) {
 	identifier, err := base64.StdEncoding.DecodeString(user)
 	if err != nil {
-		return "", dfs.Errorf(dfs.Authentication, "The user name is not a block token. This DataNode has dfs.encrypt.data.transfer=false")
+		return "", dfs.Errorf(dfs.Authentication, "The user name is not a block token. "+
+			"This DataNode has dfs.encrypt.data.transfer=false")
 	}
 	_, password, err := ring.SASLPassword(identifier, time.Now())
 	return base64.StdEncoding.EncodeToString(password), err
@@ -172,41 +192,46 @@ func passwordFromBlockToken(ring *token.BlockKeyRing, user string) (string, erro
 // The SASL user name describes that key as "KEYID POOL NONCE"; the block pool is not needed.
 func passwordFromEncryptionKey(ring *token.BlockKeyRing, user string) (string, error) {
 	if parts := strings.Split(user, " "); len(parts) == 3 {
-		id, err := strconv.ParseInt(parts[0], 10, 64)
-		if nonce, bad := base64.StdEncoding.DecodeString(parts[2]); err == nil && bad == nil {
-			secret, err := ring.DataKeySecret(int32(id), nonce, time.Now())
+		keyID, keyIDErr := strconv.ParseInt(parts[0], 10, 64)
+		nonce, nonceErr := base64.StdEncoding.DecodeString(parts[2])
+		if keyIDErr == nil && nonceErr == nil {
+			secret, err := ring.DataKeySecret(int32(keyID), nonce, time.Now())
 			return base64.StdEncoding.EncodeToString(secret), err
 		}
 	}
-	return "", dfs.Errorf(dfs.Authentication, "The user name is not an encryption key. This DataNode has dfs.encrypt.data.transfer=true")
+	return "", dfs.Errorf(dfs.Authentication, "The user name is not an encryption key. "+
+		"This DataNode has dfs.encrypt.data.transfer=true")
 }
 
 // ConnectWithBlockToken performs the client's side of the SASL handshake with a block token,
 // accepting only the given protection levels. It returns dfs.InvalidToken if the client must fetch
 // a new token. The caller must set a deadline first, and close nc on error.
-func ConnectWithBlockToken(nc net.Conn, t *dfs.Token, levels dfs.Protection) (net.Conn, error) {
-	user, password := sasl.TokenCredentials(t)
+func ConnectWithBlockToken(nc net.Conn, blockToken *dfs.Token, levels dfs.Protection) (net.Conn, error) {
+	user, password := sasl.TokenCredentials(blockToken)
 	return runClientHandshake(nc, &sasl.DigestClient{User: user, Password: password, URI: uri, Levels: levels})
 }
 
 // ConnectWithEncryptionKey performs the client's side of the SASL handshake with a data encryption
 // key. It returns ErrUnknownKey if the client must fetch a new key. See ConnectWithBlockToken.
-func ConnectWithEncryptionKey(nc net.Conn, k *token.DataKey) (net.Conn, error) {
-	user := fmt.Sprintf("%d %s %s", k.KeyID, k.Pool, base64.StdEncoding.EncodeToString(k.Nonce))
-	return runClientHandshake(nc, &sasl.DigestClient{User: user, Password: base64.StdEncoding.EncodeToString(k.Secret), URI: uri, Levels: dfs.ProtectPrivacy})
+func ConnectWithEncryptionKey(nc net.Conn, key *token.DataKey) (net.Conn, error) {
+	return runClientHandshake(nc, &sasl.DigestClient{
+		User:     fmt.Sprintf("%d %s %s", key.KeyID, key.Pool, base64.StdEncoding.EncodeToString(key.Nonce)),
+		Password: base64.StdEncoding.EncodeToString(key.Secret),
+		URI:      uri,
+		Levels:   dfs.ProtectPrivacy,
+	})
 }
 
 // runClientHandshake runs the client's side of the SASL handshake. At the privacy level it offers
 // AES, and the DataNode decides whether to use it.
 func runClientHandshake(nc net.Conn, client *sasl.DigestClient) (net.Conn, error) {
-	d := newHandshakeConn(nc)
-	challenge, err := d.sendAndReceive([]byte(magic), &message{})
+	conn := newHandshakeConn(nc)
+	challenge, err := conn.sendAndReceive([]byte(magic), &message{})
 	if err != nil {
-		return nil, fmt.Errorf(
-			"the DataNode did not start SASL (do its dfs.data.transfer.protection and dfs.encrypt.data.transfer agree with this end's?): %w",
-			err,
-		)
+		return nil, fmt.Errorf("the DataNode did not start SASL (do its dfs.data.transfer.protection "+
+			"and dfs.encrypt.data.transfer agree with this end's?): %w", err)
 	}
+
 	response := new(message)
 	if response.payload, _, err = client.Step(challenge.payload); err != nil {
 		return nil, fmt.Errorf("dfs.data.transfer.protection: %w", err)
@@ -214,15 +239,18 @@ func runClientHandshake(nc net.Conn, client *sasl.DigestClient) (net.Conn, error
 	if client.Levels&dfs.ProtectPrivacy != 0 {
 		response.aes = new(aesKeys)
 	}
-	last, err := d.sendAndReceive(nil, response)
+
+	final, err := conn.sendAndReceive(nil, response)
 	if err != nil {
 		return nil, err
 	}
-	_, session, err := client.Step(last.payload)
+	_, session, err := client.Step(final.payload)
 	if err != nil {
 		return nil, err
 	}
-	keys := last.aes
+
+	// If the DataNode has accepted the offer of AES, its final message holds the wrapped keys.
+	keys := final.aes
 	if session.Level != dfs.ProtectPrivacy || keys == nil {
 		return applySecurityLayer(nc, session.Layer), nil
 	}
@@ -258,18 +286,18 @@ func (c *handshakeConn) sendAndReceive(prefix []byte, m *message) (*message, err
 
 // receive reads the peer's next message, and converts a failure status to an error.
 func (c *handshakeConn) receive() (*message, error) {
-	m, err := readMessage(c.in)
+	msg, err := readMessage(c.in)
 	switch {
 	case err != nil:
 		return nil, err
-	case m.status == statusUnknownKey:
-		return nil, &dfs.Error{Kind: dfs.Authentication, Msg: m.text, Err: ErrUnknownKey}
-	case m.status != statusSuccess && m.badToken:
-		return nil, &dfs.Error{Kind: dfs.InvalidToken, Msg: m.text}
-	case m.status != statusSuccess:
-		return nil, &dfs.Error{Kind: dfs.Authentication, Msg: m.text}
+	case msg.status == statusUnknownKey:
+		return nil, &dfs.Error{Kind: dfs.Authentication, Msg: msg.text, Err: ErrUnknownKey}
+	case msg.status != statusSuccess && msg.badToken:
+		return nil, &dfs.Error{Kind: dfs.InvalidToken, Msg: msg.text}
+	case msg.status != statusSuccess:
+		return nil, &dfs.Error{Kind: dfs.Authentication, Msg: msg.text}
 	case c.in.Buffered() > 0:
 		return nil, dfs.Errorf(dfs.Authentication, "The peer sent data before the SASL handshake was complete")
 	}
-	return m, nil
+	return msg, nil
 }

@@ -39,24 +39,30 @@ const (
 )
 
 func (m *message) appendTo(dst []byte) []byte {
-	h := securitypb.Handshake{Status: &m.status, Payload: append([]byte{}, m.payload...)}
+	handshake := securitypb.Handshake{Status: &m.status, Payload: append([]byte{}, m.payload...)}
 	if m.text != "" {
-		h.Text = &m.text
+		handshake.Text = &m.text
 	}
-	if k := m.aes; k != nil {
-		h.Ciphers = []*securitypb.Handshake_Cipher{
-			{Suite: new(uint32(suiteAES)), InKey: k.inKey, InIv: k.inIV, OutKey: k.outKey, OutIv: k.outIV},
-		}
+	if keys := m.aes; keys != nil {
+		handshake.Ciphers = []*securitypb.Handshake_Cipher{{
+			Suite:  new(uint32(suiteAES)),
+			InKey:  keys.inKey,
+			InIv:   keys.inIV,
+			OutKey: keys.outKey,
+			OutIv:  keys.outIV,
+		}}
 	}
 	if m.badToken {
-		h.BadToken = &m.badToken
+		handshake.BadToken = &m.badToken
 	}
-	b, _ := h.MarshalVT() // fails only for a missing required field
-	return protowire.AppendBytes(dst, b)
+
+	encoded, _ := handshake.MarshalVT() // fails only for a missing required field
+	return protowire.AppendBytes(dst, encoded)
 }
 
 func malformedMessageError() error {
-	return dfs.Errorf(dfs.Authentication, "A message of the SASL handshake is malformed or longer than %d bytes", maxMessage)
+	return dfs.Errorf(dfs.Authentication,
+		"A message of the SASL handshake is malformed or longer than %d bytes", maxMessage)
 }
 
 func readMessage(in *bufio.Reader) (*message, error) {
@@ -67,20 +73,22 @@ func readMessage(in *bufio.Reader) (*message, error) {
 	if size > maxMessage {
 		return nil, malformedMessageError()
 	}
-	b := make([]byte, size)
-	if _, err := io.ReadFull(in, b); err != nil {
+
+	encoded := make([]byte, size)
+	if _, err := io.ReadFull(in, encoded); err != nil {
 		return nil, err
 	}
-	var h securitypb.Handshake
-	if h.UnmarshalVT(b) != nil {
+	var handshake securitypb.Handshake
+	if handshake.UnmarshalVT(encoded) != nil {
 		return nil, malformedMessageError()
 	}
-	m := &message{status: h.GetStatus(), payload: h.Payload, badToken: h.GetBadToken()}
-	m.text = h.GetText()[:min(len(h.GetText()), maxErrorTextLen)]
-	for _, c := range h.Ciphers {
-		if c.GetSuite() == suiteAES {
-			m.aes = &aesKeys{c.InKey, c.InIv, c.OutKey, c.OutIv}
+
+	msg := &message{status: handshake.GetStatus(), payload: handshake.Payload, badToken: handshake.GetBadToken()}
+	msg.text = handshake.GetText()[:min(len(handshake.GetText()), maxErrorTextLen)]
+	for _, option := range handshake.Ciphers {
+		if option.GetSuite() == suiteAES {
+			msg.aes = &aesKeys{inKey: option.InKey, inIV: option.InIv, outKey: option.OutKey, outIV: option.OutIv}
 		}
 	}
-	return m, nil
+	return msg, nil
 }

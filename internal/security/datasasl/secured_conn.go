@@ -33,12 +33,12 @@ const MaxWrapSize = 60 << 10
 
 // IsSASLWrapped reports whether nc sends writes as SASL messages of at most MaxWrapSize bytes.
 func IsSASLWrapped(nc net.Conn) bool {
-	c, ok := nc.(*securedConn)
+	secured, ok := nc.(*securedConn)
 	if !ok {
 		return false
 	}
-	_, stream := c.Conn.(*aesConn)
-	return !stream
+	_, isAES := secured.Conn.(*aesConn)
+	return !isAES
 }
 
 func (c *securedConn) Write(p []byte) (int, error) {
@@ -58,11 +58,12 @@ func WriteEncryptingInPlace(nc net.Conn, p []byte) (int, error) {
 	if !UsesAES(nc) {
 		return nc.Write(p)
 	}
-	c := nc.(*securedConn)
-	c.writeMu.Lock()
-	defer c.writeMu.Unlock()
-	c.Conn.(*aesConn).out.XORKeyStream(p, p)
-	return c.raw.Write(p)
+
+	secured := nc.(*securedConn)
+	secured.writeMu.Lock()
+	defer secured.writeMu.Unlock()
+	secured.Conn.(*aesConn).out.XORKeyStream(p, p)
+	return secured.raw.Write(p)
 }
 
 // CloseWrite shuts down the sending side of the underlying TCP connection.
@@ -86,16 +87,13 @@ func newAESConn(nc net.Conn, readKey, readIV, writeKey, writeIV []byte) (net.Con
 	in, inErr := aes.NewCipher(readKey)
 	out, outErr := aes.NewCipher(writeKey)
 	if inErr != nil || outErr != nil || len(readIV) != ivSize || len(writeIV) != ivSize {
-		return nil, dfs.Errorf(
-			dfs.Authentication,
+		return nil, dfs.Errorf(dfs.Authentication,
 			"AES keys of %d and %d bytes, with IVs of %d and %d bytes, can't be used",
-			len(readKey),
-			len(writeKey),
-			len(readIV),
-			len(writeIV),
-		)
+			len(readKey), len(writeKey), len(readIV), len(writeIV))
 	}
-	return &securedConn{Conn: &aesConn{nc, cipher.NewCTR(in, readIV), cipher.NewCTR(out, writeIV)}, raw: nc}, nil
+
+	encrypted := &aesConn{Conn: nc, in: cipher.NewCTR(in, readIV), out: cipher.NewCTR(out, writeIV)}
+	return &securedConn{Conn: encrypted, raw: nc}, nil
 }
 
 func (c *aesConn) Read(p []byte) (int, error) {
@@ -110,12 +108,13 @@ const aesChunkSize = 256 << 10
 var aesBufferPool = sync.Pool{New: func() any { return new([aesChunkSize]byte) }}
 
 func (c *aesConn) Write(p []byte) (n int, err error) {
-	piece := aesBufferPool.Get().(*[aesChunkSize]byte)
-	defer aesBufferPool.Put(piece)
+	chunk := aesBufferPool.Get().(*[aesChunkSize]byte)
+	defer aesBufferPool.Put(chunk)
+
 	for n < len(p) && err == nil {
 		size := min(len(p)-n, aesChunkSize)
-		c.out.XORKeyStream(piece[:size], p[n:n+size])
-		size, err = c.Conn.Write(piece[:size])
+		c.out.XORKeyStream(chunk[:size], p[n:n+size])
+		size, err = c.Conn.Write(chunk[:size])
 		n += size
 	}
 	return n, err

@@ -48,17 +48,20 @@ func (s *DigestServer) Step(in []byte) (out []byte, _ *Session, err error) {
 	ciphers := cmp.Or(s.Cipher, TripleDES+","+RC4)
 	if s.nonce == "" {
 		s.nonce = rand.Text()
-		out = fmt.Appendf(nil, `realm="%s",nonce="%s",qop="%s",charset=utf-8,`, s.Realm, s.nonce, qopNames(s.Levels))
+		out = fmt.Appendf(nil, `realm="%s",nonce="%s",qop="%s",charset=utf-8,`,
+			s.Realm, s.nonce, qopNames(s.Levels))
 		if s.Levels&dfs.ProtectPrivacy != 0 {
 			out = fmt.Appendf(out, `cipher="%s",`, ciphers)
 		}
 		return append(out, "algorithm=md5-sess"...), nil, nil
 	}
+
+	// The second step receives the client's response to the challenge.
 	directives, err := parseDirectives(in)
 	if err != nil {
 		return nil, nil, err
 	}
-	d := digestParams{
+	params := digestParams{
 		user:   directives["username"],
 		realm:  s.Realm,
 		nonce:  s.nonce,
@@ -67,25 +70,29 @@ func (s *DigestServer) Step(in []byte) (out []byte, _ *Session, err error) {
 		qop:    cmp.Or(directives["qop"], "auth"),
 		cipher: directives["cipher"],
 	}
-	level := parseQOP(d.qop)
+
+	level := parseQOP(params.qop)
+	answersChallenge := directives["nonce"] == s.nonce && directives["nc"] == nonceCount &&
+		directives["realm"] == s.Realm && strings.EqualFold(params.uri, s.URI)
 	switch {
-	case level&s.Levels == 0 || qopNames(level.Strongest()) != d.qop:
-		return nil, nil, authErrorf("DIGEST-MD5: server does not support  qop: %s", d.qop)
-	case level == dfs.ProtectPrivacy && !slices.Contains(strings.Split(ciphers, ","), d.cipher):
-		return nil, nil, authErrorf("DIGEST-MD5: server does not support cipher: %s", d.cipher)
-	case d.user == "" || d.cnonce == "" || directives["nonce"] != s.nonce || directives["nc"] != nonceCount ||
-		directives["realm"] != s.Realm || !strings.EqualFold(d.uri, s.URI):
-		return nil, nil, authErrorf("DIGEST-MD5: digest response format violation. It does not answer this challenge.")
+	case level&s.Levels == 0 || qopNames(level.Strongest()) != params.qop:
+		return nil, nil, authErrorf("DIGEST-MD5: server does not support  qop: %s", params.qop)
+	case level == dfs.ProtectPrivacy && !slices.Contains(strings.Split(ciphers, ","), params.cipher):
+		return nil, nil, authErrorf("DIGEST-MD5: server does not support cipher: %s", params.cipher)
+	case params.user == "" || params.cnonce == "" || !answersChallenge:
+		return nil, nil, authErrorf("DIGEST-MD5: digest response format violation. " +
+			"It does not answer this challenge.")
 	}
-	password, err := s.Password(d.user)
+
+	password, err := s.Password(params.user)
 	if err != nil {
 		return nil, nil, err
 	}
-	d.deriveSessionSecret(password, directives["authzid"])
-	if !d.verifyResponse(directives["response"], "AUTHENTICATE") {
+	params.deriveSessionSecret(password, directives["authzid"])
+	if !params.verifyResponse(directives["response"], "AUTHENTICATE") {
 		return nil, nil, authErrorf("DIGEST-MD5: digest response format violation. Mismatched response.")
 	}
-	return []byte("rspauth=" + d.computeResponse("")), d.newSession(toClient, toServer), nil
+	return []byte("rspauth=" + params.computeResponse("")), params.newSession(toClient, toServer), nil
 }
 
 // DigestClient is the client side of DIGEST-MD5. Its first Step takes the server's challenge.
@@ -103,34 +110,50 @@ func (c *DigestClient) Step(in []byte) (out []byte, _ *Session, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
+	// The second step receives rspauth, which proves that the server knows the password too.
 	if c.sent != nil {
 		if !c.sent.verifyResponse(directives["rspauth"], "") {
 			return nil, nil, authErrorf("DIGEST-MD5: the server failed to authenticate")
 		}
 		return nil, c.sent.newSession(toServer, toClient), nil
 	}
+
 	offered := parseQOP(cmp.Or(directives["qop"], "auth"))
 	level := (offered & c.Levels).Strongest()
 	if level == 0 {
 		return nil, nil, noCommonLevelError(c.Levels, offered)
 	}
-	d := &digestParams{user: c.User, realm: directives["realm"], nonce: directives["nonce"], cnonce: rand.Text(), uri: c.URI, qop: qopNames(level)}
-	d.deriveSessionSecret(c.Password, "")
-	out = fmt.Appendf(nil, `charset=utf-8,username=%s,realm=%s,nonce=%s,nc=%s,cnonce="%s",digest-uri="%s",maxbuf=%d,response=%s,qop=%s`,
-		quoteDirectiveValue(d.user), quoteDirectiveValue(d.realm), quoteDirectiveValue(d.nonce),
-		nonceCount, d.cnonce, d.uri, MaxBuffer, d.computeResponse("AUTHENTICATE"), d.qop)
+
+	params := &digestParams{
+		user:   c.User,
+		realm:  directives["realm"],
+		nonce:  directives["nonce"],
+		cnonce: rand.Text(),
+		uri:    c.URI,
+		qop:    qopNames(level),
+	}
+	params.deriveSessionSecret(c.Password, "")
+	out = fmt.Appendf(nil,
+		`charset=utf-8,username=%s,realm=%s,nonce=%s,nc=%s,cnonce="%s",`+
+			`digest-uri="%s",maxbuf=%d,response=%s,qop=%s`,
+		quoteDirectiveValue(params.user), quoteDirectiveValue(params.realm), quoteDirectiveValue(params.nonce),
+		nonceCount, params.cnonce, params.uri, MaxBuffer, params.computeResponse("AUTHENTICATE"), params.qop)
+
 	if level == dfs.ProtectPrivacy {
 		ciphers := strings.Split(directives["cipher"], ",")
-		d.cipher = RC4
+		params.cipher = RC4
 		if !slices.Contains(ciphers, RC4) {
-			d.cipher = TripleDES
+			params.cipher = TripleDES
 		}
-		if !slices.Contains(ciphers, d.cipher) {
-			return nil, nil, authErrorf("DIGEST-MD5: the server offers neither rc4 nor 3des, but %q", directives["cipher"])
+		if !slices.Contains(ciphers, params.cipher) {
+			return nil, nil, authErrorf("DIGEST-MD5: the server offers neither rc4 nor 3des, but %q",
+				directives["cipher"])
 		}
-		out = fmt.Appendf(out, `,cipher="%s"`, d.cipher)
+		out = fmt.Appendf(out, `,cipher="%s"`, params.cipher)
 	}
-	c.sent = d
+
+	c.sent = params
 	return out, nil, nil
 }
 
@@ -189,7 +212,8 @@ func (d *digestParams) computeResponse(method string) string {
 	if d.qop != "auth" {
 		request = append(request, strings.Repeat("0", 32))
 	}
-	return toHex(md5JoinedWithColons(toHex(d.secret), d.nonce, nonceCount, d.cnonce, d.qop, toHex(md5JoinedWithColons(request...))))
+	requestHash := toHex(md5JoinedWithColons(request...))
+	return toHex(md5JoinedWithColons(toHex(d.secret), d.nonce, nonceCount, d.cnonce, d.qop, requestHash))
 }
 
 func (d *digestParams) verifyResponse(response, method string) bool {
@@ -204,17 +228,20 @@ func quoteDirectiveValue(s string) string {
 const maxDirectivesBytes = 4096
 
 // parseDirectives parses a DIGEST-MD5 message's name=value pairs. It rejects a repeated name.
-func parseDirectives(b []byte) (map[string]string, error) {
-	directives, text := map[string]string{}, string(b)
-	for text = strings.TrimLeft(text, ", \t\r\n"); text != ""; text = strings.TrimLeft(text, ", \t\r\n") {
+func parseDirectives(message []byte) (map[string]string, error) {
+	const separators = ", \t\r\n"
+	directives := map[string]string{}
+	text := string(message)
+	for text = strings.TrimLeft(text, separators); text != ""; text = strings.TrimLeft(text, separators) {
 		name, rest, named := strings.Cut(text, "=")
 		name = strings.ToLower(strings.TrimSpace(name))
-		_, twice := directives[name]
-		var complete bool
-		directives[name], text, complete = cutDirectiveValue(strings.TrimSpace(rest))
-		if !named || twice || !complete || len(b) > maxDirectivesBytes {
+		_, repeated := directives[name]
+		value, rest, complete := cutDirectiveValue(strings.TrimSpace(rest))
+		if !named || repeated || !complete || len(message) > maxDirectivesBytes {
 			return nil, authErrorf("DIGEST-MD5: the message is malformed")
 		}
+		directives[name] = value
+		text = rest
 	}
 	return directives, nil
 }
@@ -224,6 +251,7 @@ func cutDirectiveValue(text string) (value, rest string, complete bool) {
 		value, rest, _ = strings.Cut(text, ",")
 		return strings.TrimSpace(value), rest, true
 	}
+
 	var unquoted []byte
 	for i := 1; i < len(text); i++ {
 		if text[i] == '"' {

@@ -30,11 +30,14 @@ const (
 // newSession derives the session keys of a DIGEST-MD5 connection. sendLabel and receiveLabel are
 // hashed into the keys, so that the two directions use different keys.
 func (d *digestParams) newSession(sendLabel, receiveLabel string) *Session {
-	s := &Session{Peer: d.user, Level: parseQOP(d.qop)}
-	if s.Level != dfs.ProtectAuthentication {
-		s.Layer = &digestLayer{d.newDirectionState(sendLabel, cipher.NewCBCEncrypter), d.newDirectionState(receiveLabel, cipher.NewCBCDecrypter)}
+	session := &Session{Peer: d.user, Level: parseQOP(d.qop)}
+	if session.Level != dfs.ProtectAuthentication {
+		session.Layer = &digestLayer{
+			out: d.newDirectionState(sendLabel, cipher.NewCBCEncrypter),
+			in:  d.newDirectionState(receiveLabel, cipher.NewCBCDecrypter),
+		}
 	}
-	return s
+	return session
 }
 
 type digestLayer struct{ out, in directionState }
@@ -49,26 +52,39 @@ type directionState struct {
 	scratch   [md5.Size]byte
 }
 
-func (d *digestParams) newDirectionState(directionLabel string, newBlockMode func(cipher.Block, []byte) cipher.BlockMode) directionState {
-	dir := directionState{mac: hmac.New(md5.New, []byte(md5JoinedWithColons(d.secret+"Digest session key to "+directionLabel+" signing key magic constant")))}
+func (d *digestParams) newDirectionState(
+	directionLabel string, newBlockMode func(cipher.Block, []byte) cipher.BlockMode,
+) directionState {
+	deriveKey := func(prefix, suffix string) []byte {
+		return []byte(md5JoinedWithColons(d.secret + prefix + directionLabel + suffix))
+	}
+
+	signingKey := deriveKey("Digest session key to ", " signing key magic constant")
+	state := directionState{mac: hmac.New(md5.New, signingKey)}
 	if parseQOP(d.qop) != dfs.ProtectPrivacy {
-		return dir
+		return state
 	}
-	key := []byte(md5JoinedWithColons(d.secret + "Digest H(A1) to " + directionLabel + " sealing key magic constant"))
+
+	// Creating a cipher cannot fail here, because the keys have valid sizes.
+	key := deriveKey("Digest H(A1) to ", " sealing key magic constant")
 	if d.cipher == RC4 {
-		stream, _ := rc4.NewCipher(key) // the cipher cannot fail: the key has a valid size
-		dir.crypt = stream.XORKeyStream
-		return dir
+		stream, _ := rc4.NewCipher(key)
+		state.crypt = stream.XORKeyStream
+		return state
 	}
-	first := expandDESKey(key[:7])
-	block, _ := des.NewTripleDESCipher(slices.Concat(first, expandDESKey(key[7:14]), first)) // the cipher cannot fail: the key has a valid size
-	dir.crypt, dir.blockSize = newBlockMode(block, key[8:]).CryptBlocks, des.BlockSize
-	return dir
+
+	// 3DES uses two keys, and the first of them twice.
+	first, second := expandDESKey(key[:7]), expandDESKey(key[7:14])
+	block, _ := des.NewTripleDESCipher(slices.Concat(first, second, first))
+	state.crypt = newBlockMode(block, key[8:]).CryptBlocks
+	state.blockSize = des.BlockSize
+	return state
 }
 
 // expandDESKey spreads 56 key bits over eight bytes. DES ignores the lowest bit of each.
 func expandDESKey(key56 []byte) []byte {
-	bits, key := binary.BigEndian.Uint64(append(key56[:7:7], 0)), make([]byte, 8)
+	bits := binary.BigEndian.Uint64(append(key56[:7:7], 0))
+	key := make([]byte, 8)
 	for i := range key {
 		key[i] = byte(bits << (7 * i) >> 56)
 	}
@@ -84,38 +100,47 @@ func (d *directionState) computeMAC(message []byte) []byte {
 }
 
 func (l *digestLayer) Wrap(dst, message []byte) ([]byte, error) {
-	d, start := &l.out, len(dst)
+	out := &l.out
+	start := len(dst)
 	dst = append(dst, message...)
-	if d.blockSize > 0 {
-		n := d.blockSize - (len(message)+macSize)%d.blockSize
-		dst = append(dst, bytes.Repeat([]byte{byte(n)}, n)...)
+
+	if out.blockSize > 0 {
+		padding := out.blockSize - (len(message)+macSize)%out.blockSize
+		dst = append(dst, bytes.Repeat([]byte{byte(padding)}, padding)...)
 	}
-	dst = append(dst, d.computeMAC(message)...)
-	if d.crypt != nil {
-		d.crypt(dst[start:], dst[start:])
+
+	dst = append(dst, out.computeMAC(message)...)
+	if out.crypt != nil {
+		out.crypt(dst[start:], dst[start:])
 	}
-	d.seq++
-	return binary.BigEndian.AppendUint32(append(dst, 0, 1), d.seq-1), nil
+
+	out.seq++
+	return binary.BigEndian.AppendUint32(append(dst, 0, 1), out.seq-1), nil
 }
 
 func (l *digestLayer) Unwrap(token []byte) ([]byte, error) {
-	d, end := &l.in, len(token)-trailerSize
-	if end < macSize || d.blockSize > 0 && end%d.blockSize != 0 || token[end] != 0 || token[end+1] != 1 {
+	in := &l.in
+	end := len(token) - trailerSize
+	validLength := end >= macSize && (in.blockSize <= 0 || end%in.blockSize == 0)
+	if !validLength || token[end] != 0 || token[end+1] != 1 {
 		return nil, authErrorf("DIGEST-MD5: a message is not wrapped")
 	}
-	if number := binary.BigEndian.Uint32(token[end+2:]); number != d.seq {
-		return nil, authErrorf("DIGEST-MD5: received message %d instead of %d: a message was replayed or dropped", number, d.seq)
+	if seq := binary.BigEndian.Uint32(token[end+2:]); seq != in.seq {
+		return nil, authErrorf("DIGEST-MD5: received message %d instead of %d: a message was replayed or dropped",
+			seq, in.seq)
 	}
-	if d.crypt != nil {
-		d.crypt(token[:end], token[:end])
+
+	if in.crypt != nil {
+		in.crypt(token[:end], token[:end])
 	}
-	n := end - macSize
-	if d.blockSize > 0 { // don't check the padding separately, to avoid a padding oracle
-		n -= min(int(token[n-1]), d.blockSize, n)
+	messageLen := end - macSize
+	if in.blockSize > 0 { // don't check the padding separately, to avoid a padding oracle
+		messageLen -= min(int(token[messageLen-1]), in.blockSize, messageLen)
 	}
-	if subtle.ConstantTimeCompare(d.computeMAC(token[:n]), token[end-macSize:end]) != 1 {
+
+	if subtle.ConstantTimeCompare(in.computeMAC(token[:messageLen]), token[end-macSize:end]) != 1 {
 		return nil, authErrorf("DIGEST-MD5: a message was modified in transit: checksum mismatch")
 	}
-	d.seq++
-	return token[:n:n], nil
+	in.seq++
+	return token[:messageLen:messageLen], nil
 }

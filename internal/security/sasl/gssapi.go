@@ -26,16 +26,20 @@ type GSSAPIServer struct {
 // Step processes the client's GSSAPI message and returns the server's reply.
 func (s *GSSAPIServer) Step(in []byte) (out []byte, _ *Session, err error) {
 	if s.context == nil {
-		if s.context, out, err = s.Acceptor.Accept(in); out != nil || err != nil {
+		s.context, out, err = s.Acceptor.Accept(in)
+		if out != nil || err != nil {
 			return out, nil, err
 		}
+		// There is no AP-REP to send, so offer the levels in this same step.
 		s.oneWay = true
 	}
+
 	if !s.offered {
 		s.offered = true
 		out, err = wrapProtectionLevels(s.context, s.Levels)
 		return out, nil, err
 	}
+
 	level, authzid, err := unwrapAndChooseProtectionLevel(s.context, in, s.Levels)
 	if err != nil {
 		return nil, nil, err
@@ -43,6 +47,7 @@ func (s *GSSAPIServer) Step(in []byte) (out []byte, _ *Session, err error) {
 	if authzid != "" && authzid != s.context.Peer {
 		return nil, nil, authErrorf("%s requests authorization as %q", s.context.Peer, authzid)
 	}
+
 	session := newGSSAPISession(s.context, level)
 	session.OneWay = s.oneWay
 	return nil, session, nil
@@ -70,6 +75,7 @@ func (c *GSSAPIClient) Step(in []byte) (out []byte, _ *Session, err error) {
 		c.context, err = c.initiation.VerifyReply(in)
 		return []byte{}, nil, err
 	}
+
 	level, _, err := unwrapAndChooseProtectionLevel(c.context, in, c.Levels)
 	if err != nil {
 		return nil, nil, err
@@ -79,34 +85,37 @@ func (c *GSSAPIClient) Step(in []byte) (out []byte, _ *Session, err error) {
 }
 
 // wrapProtectionLevels returns the signed GSSAPI message with the QOP levels and buffer size.
-func wrapProtectionLevels(c *kerberos.Context, levels dfs.Protection) ([]byte, error) {
-	return c.Wrap(nil, []byte{byte(levels), MaxBuffer >> 16, 0, 0}, false)
+func wrapProtectionLevels(gssContext *kerberos.Context, levels dfs.Protection) ([]byte, error) {
+	return gssContext.Wrap(nil, []byte{byte(levels), MaxBuffer >> 16, 0, 0}, false)
 }
 
 // unwrapAndChooseProtectionLevel decodes the peer's protection levels and returns the strongest
 // that both ends allow. A client should send only one level, but colinmarc/hdfs sends several.
-func unwrapAndChooseProtectionLevel(c *kerberos.Context, token []byte, allowed dfs.Protection) (level dfs.Protection, authzID string, err error) {
-	message, err := c.Unwrap(token, false)
+func unwrapAndChooseProtectionLevel(
+	gssContext *kerberos.Context, token []byte, allowed dfs.Protection,
+) (level dfs.Protection, authzID string, err error) {
+	message, err := gssContext.Unwrap(token, false)
 	if err != nil {
 		return 0, "", err
 	}
 	if len(message) < 4 {
 		return 0, "", authErrorf("the protection level message is truncated")
 	}
-	other := dfs.Protection(message[0])
-	level = (allowed & other).Strongest()
+
+	peerLevels := dfs.Protection(message[0])
+	level = (allowed & peerLevels).Strongest()
 	if level == 0 {
-		return 0, "", noCommonLevelError(allowed, other)
+		return 0, "", noCommonLevelError(allowed, peerLevels)
 	}
 	return level, string(message[4:]), nil
 }
 
-func newGSSAPISession(c *kerberos.Context, level dfs.Protection) *Session {
-	s := &Session{Peer: c.Peer, Level: level}
+func newGSSAPISession(gssContext *kerberos.Context, level dfs.Protection) *Session {
+	session := &Session{Peer: gssContext.Peer, Level: level}
 	if level != dfs.ProtectAuthentication {
-		s.Layer = gssapiLayer{c, level == dfs.ProtectPrivacy}
+		session.Layer = gssapiLayer{context: gssContext, seal: level == dfs.ProtectPrivacy}
 	}
-	return s
+	return session
 }
 
 type gssapiLayer struct {
@@ -117,4 +126,5 @@ type gssapiLayer struct {
 func (l gssapiLayer) Wrap(dst, message []byte) ([]byte, error) {
 	return l.context.Wrap(dst, message, l.seal)
 }
+
 func (l gssapiLayer) Unwrap(token []byte) ([]byte, error) { return l.context.Unwrap(token, l.seal) }

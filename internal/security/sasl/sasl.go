@@ -57,13 +57,17 @@ var ErrNoCommonLevel = errors.New("no common protection level")
 
 // noCommonLevelError returns an ErrNoCommonLevel with the message that Java clients use.
 func noCommonLevelError(localLevels, peerLevels dfs.Protection) error {
-	return &dfs.Error{Kind: dfs.Authentication, Err: ErrNoCommonLevel,
-		Msg: fmt.Sprintf("No common protection layer between client and server: this end allows %s, the other end %s", localLevels, peerLevels)}
+	return &dfs.Error{
+		Kind: dfs.Authentication,
+		Err:  ErrNoCommonLevel,
+		Msg: fmt.Sprintf("No common protection layer between client and server: "+
+			"this end allows %s, the other end %s", localLevels, peerLevels),
+	}
 }
 
 // WrapConn applies a security layer to a stream. Each message has a four-byte length prefix.
-func WrapConn(nc net.Conn, l Layer) net.Conn {
-	return &wrappedConn{Conn: nc, layer: l, reader: bufio.NewReaderSize(nc, readBufferSize)}
+func WrapConn(nc net.Conn, layer Layer) net.Conn {
+	return &wrappedConn{Conn: nc, layer: layer, reader: bufio.NewReaderSize(nc, readBufferSize)}
 }
 
 // readBufferSize is the size of the read buffer, which batches the reads of small messages.
@@ -84,17 +88,19 @@ type wrappedConn struct {
 // maxMessage is the largest payload to wrap, which leaves space for a security layer's overhead.
 const maxMessage = MaxBuffer - 128
 
-// maxIncoming is the maximum size in bytes of a received SASL message. It exceeds the announced 64
-// KiB, because the Go client colinmarc/hdfs sends more.
+// maxIncoming is the maximum size in bytes of a received SASL message. It exceeds the announced
+// 64 KiB, because the Go client colinmarc/hdfs sends more.
 const maxIncoming = 2 * MaxBuffer
 
 func (c *wrappedConn) Write(p []byte) (n int, err error) {
 	for n < len(p) {
+		// Reserve four bytes for the length, which is known only after wrapping.
 		piece := p[n:min(len(p), n+maxMessage)]
 		if c.out, err = c.layer.Wrap(append(c.out[:0], 0, 0, 0, 0), piece); err != nil {
 			return n, err
 		}
 		binary.BigEndian.PutUint32(c.out, uint32(len(c.out)-4))
+
 		if _, err := c.Conn.Write(c.out); err != nil {
 			return n, err
 		}
@@ -113,12 +119,14 @@ func (c *wrappedConn) Read(p []byte) (int, error) {
 			c.err = authErrorf("a wrapped message has %d bytes, over the limit of %d", size, maxIncoming)
 			break
 		}
+
 		if err := c.readAtLeast(4 + int(size)); err != nil {
 			return 0, err
 		}
 		c.unread, c.err = c.layer.Unwrap(c.in[4:])
 		c.in = c.in[:0]
 	}
+
 	n := copy(p, c.unread)
 	c.unread = c.unread[n:]
 	return n, c.err
@@ -129,6 +137,8 @@ func (c *wrappedConn) readAtLeast(n int) error {
 	if len(c.in) >= n {
 		return nil
 	}
+
+	// Grow the buffer, but keep what an earlier call has received.
 	c.in = append(c.in, make([]byte, n-len(c.in))...)[:len(c.in)]
 	got, err := io.ReadFull(c.reader, c.in[len(c.in):n])
 	c.in = c.in[:len(c.in)+got]
