@@ -68,8 +68,10 @@ type loadedFiles struct {
 // not yet valid. Later reloads are reported to log, which may be nil.
 func Open(cfg Config, log *slog.Logger) (*Source, error) {
 	if cfg.RequireClientCert && cfg.Trust.Path == "" {
-		return nil, fmt.Errorf("clients must present a certificate, but no CA is trusted: set %s", cfg.Trust.Setting)
+		return nil, fmt.Errorf("clients must present a certificate, but no CA is trusted: set %s",
+			cfg.Trust.Setting)
 	}
+
 	s := &Source{cfg: cfg, log: cmp.Or(log, slog.New(slog.DiscardHandler)), lastCheck: time.Now()}
 	var err error
 	if s.loaded, err = cfg.loadFiles(nil); err != nil {
@@ -84,20 +86,29 @@ func (s *Source) ServerTLSConfig() (*tls.Config, error) {
 	if s.cfg.Identity.Path == "" {
 		return nil, fmt.Errorf("HTTPS needs a certificate: set %s", s.cfg.Identity.Setting)
 	}
-	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.currentTLSConfig(), nil }}, nil
+	return &tls.Config{
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			return s.currentTLSConfig(), nil
+		},
+	}, nil
 }
 
 // ClientTLSConfig returns a client's TLS configuration. When the files are reloaded, it picks up a
 // new client certificate, but not new trusted CAs.
 func (s *Source) ClientTLSConfig() *tls.Config {
-	now := s.currentTLSConfig()
-	c := &tls.Config{RootCAs: now.ClientCAs, MinVersion: now.MinVersion, MaxVersion: now.MaxVersion, CipherSuites: now.CipherSuites}
+	current := s.currentTLSConfig()
+	config := &tls.Config{
+		RootCAs:      current.ClientCAs,
+		MinVersion:   current.MinVersion,
+		MaxVersion:   current.MaxVersion,
+		CipherSuites: current.CipherSuites,
+	}
 	if s.cfg.Identity.Path != "" {
-		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &s.currentTLSConfig().Certificates[0], nil
 		}
 	}
-	return c
+	return config
 }
 
 // CertificateExpiry returns when the current certificate expires. One must be configured.
@@ -117,7 +128,8 @@ func (s *Source) ReloadFailureCount() int64 {
 func (s *Source) currentTLSConfig() *tls.Config {
 	s.mu.Lock()
 	old := s.loaded
-	due := s.cfg.ReloadInterval >= 0 && time.Since(s.lastCheck) >= cmp.Or(s.cfg.ReloadInterval, DefaultReloadInterval)
+	interval := cmp.Or(s.cfg.ReloadInterval, DefaultReloadInterval)
+	due := s.cfg.ReloadInterval >= 0 && time.Since(s.lastCheck) >= interval
 	if due {
 		s.lastCheck = time.Now()
 	}
@@ -125,7 +137,9 @@ func (s *Source) currentTLSConfig() *tls.Config {
 	if !due {
 		return old.tls
 	}
+
 	fresh, err := s.cfg.loadFiles(old)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -136,6 +150,7 @@ func (s *Source) currentTLSConfig() *tls.Config {
 		s.lastErr = err.Error()
 		return s.loaded.tls
 	}
+
 	s.lastErr = ""
 	if fresh != old {
 		s.loaded = fresh
@@ -144,38 +159,45 @@ func (s *Source) currentTLSConfig() *tls.Config {
 	return s.loaded.tls
 }
 
-// loadFiles parses the certificate and key files. If they are unchanged, it returns its argument.
+// loadFiles parses the certificate and key files. If they are unchanged, it returns old.
 func (c *Config) loadFiles(old *loadedFiles) (*loadedFiles, error) {
-	now := &loadedFiles{tls: &tls.Config{MinVersion: cmp.Or(c.MinVersion, tls.VersionTLS12), MaxVersion: c.MaxVersion, CipherSuites: c.Suites,
-		NextProtos: []string{"http/1.1"}}}
+	fresh := &loadedFiles{tls: &tls.Config{
+		MinVersion:   cmp.Or(c.MinVersion, tls.VersionTLS12),
+		MaxVersion:   c.MaxVersion,
+		CipherSuites: c.Suites,
+		NextProtos:   []string{"http/1.1"},
+	}}
+
 	var err error
-	for i, f := range []File{c.Identity, c.Key, c.Trust} {
-		if f.Path == "" {
+	for i, file := range []File{c.Identity, c.Key, c.Trust} {
+		if file.Path == "" {
 			continue
 		}
-		if now.raw[i], err = c.ReadFile(f.Path); err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Setting, err)
+		if fresh.raw[i], err = c.ReadFile(file.Path); err != nil {
+			return nil, fmt.Errorf("%s: %w", file.Setting, err)
 		}
 	}
-	if old != nil && slices.EqualFunc(old.raw[:], now.raw[:], bytes.Equal) {
+	if old != nil && slices.EqualFunc(old.raw[:], fresh.raw[:], bytes.Equal) {
 		return old, c.checkValidityPeriod(old.tls.Certificates)
 	}
+
 	if c.Identity.Path != "" {
-		own, err := c.parseCertChainAndKey(now.raw[0], now.raw[1])
+		identity, err := c.parseCertChainAndKey(fresh.raw[0], fresh.raw[1])
 		if err != nil {
 			return nil, fmt.Errorf("%s: %s: %w", c.Identity.Setting, c.Identity.Path, err)
 		}
-		now.tls.Certificates = []tls.Certificate{own}
+		fresh.tls.Certificates = []tls.Certificate{identity}
 	}
+
 	if c.Trust.Path != "" {
-		if now.tls.ClientCAs, err = parseCertPool(now.raw[2], c.Trust.Password); err != nil {
+		if fresh.tls.ClientCAs, err = parseCertPool(fresh.raw[2], c.Trust.Password); err != nil {
 			return nil, fmt.Errorf("%s: %s: %w", c.Trust.Setting, c.Trust.Path, err)
 		}
 	}
 	if c.RequireClientCert {
-		now.tls.ClientAuth = tls.RequireAndVerifyClientCert
+		fresh.tls.ClientAuth = tls.RequireAndVerifyClientCert
 	}
-	return now, c.checkValidityPeriod(now.tls.Certificates)
+	return fresh, c.checkValidityPeriod(fresh.tls.Certificates)
 }
 
 // checkValidityPeriod returns an error if the certificate has expired or is not yet valid.
@@ -193,13 +215,7 @@ func (c *Config) checkValidityPeriod(certificates []tls.Certificate) error {
 }
 
 func (c *Config) validityError(leaf *x509.Certificate, problem string, when time.Time, advice string) error {
-	return fmt.Errorf(
-		"%s: %s: the certificate of %q %s %s. %s",
-		c.Identity.Setting,
-		c.Identity.Path,
-		leaf.Subject.CommonName,
-		problem,
-		when.UTC().Format(time.RFC3339),
-		advice,
-	)
+	return fmt.Errorf("%s: %s: the certificate of %q %s %s. %s",
+		c.Identity.Setting, c.Identity.Path, leaf.Subject.CommonName,
+		problem, when.UTC().Format(time.RFC3339), advice)
 }

@@ -38,8 +38,15 @@ func GenerateTestFiles(hosts []string, lifetime time.Duration) (map[string][]byt
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageCertSign,
 	}
-	leaf := &x509.Certificate{Subject: pkix.Name{CommonName: hosts[0]}, NotBefore: ca.NotBefore, NotAfter: ca.NotAfter, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}
+
+	leaf := &x509.Certificate{
+		Subject:               pkix.Name{CommonName: hosts[0]},
+		NotBefore:             ca.NotBefore,
+		NotAfter:              ca.NotAfter,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	}
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			leaf.IPAddresses = append(leaf.IPAddresses, ip)
@@ -47,6 +54,7 @@ func GenerateTestFiles(hosts []string, lifetime time.Duration) (map[string][]byt
 			leaf.DNSNames = append(leaf.DNSNames, host)
 		}
 	}
+
 	ca, caKey, err := issueCertificate(ca, ca, nil)
 	if err != nil {
 		return nil, err
@@ -55,16 +63,25 @@ func GenerateTestFiles(hosts []string, lifetime time.Duration) (map[string][]byt
 	if err != nil {
 		return nil, err
 	}
-	der, keyErr := x509.MarshalPKCS8PrivateKey(key)
-	stores := pkcs12.LegacyDES.WithIterations(1) // weak encryption, but all Java versions read it and the password is public
-	keys, keysErr := stores.Encode(key, leaf, []*x509.Certificate{ca}, StorePassword)
-	trust, trustErr := stores.EncodeTrustStore([]*x509.Certificate{ca}, StorePassword)
-	return map[string][]byte{AuthorityFile: encodeCertificatePEM(ca.Raw), CertificateFile: encodeCertificatePEM(leaf.Raw), KeyFile: encodeKeyPEM(der),
-		KeyStoreFile: keys, TrustStoreFile: trust}, errors.Join(keyErr, keysErr, trustErr)
+
+	// The stores' encryption is weak, but all Java versions read it, and the password is public.
+	encoder := pkcs12.LegacyDES.WithIterations(1)
+	keyDER, keyErr := x509.MarshalPKCS8PrivateKey(key)
+	keyStore, keyStoreErr := encoder.Encode(key, leaf, []*x509.Certificate{ca}, StorePassword)
+	trustStore, trustStoreErr := encoder.EncodeTrustStore([]*x509.Certificate{ca}, StorePassword)
+	return map[string][]byte{
+		AuthorityFile:   encodeCertificatePEM(ca.Raw),
+		CertificateFile: encodeCertificatePEM(leaf.Raw),
+		KeyFile:         encodeKeyPEM(keyDER),
+		KeyStoreFile:    keyStore,
+		TrustStoreFile:  trustStore,
+	}, errors.Join(keyErr, keyStoreErr, trustStoreErr)
 }
 
 // issueCertificate generates a key and its certificate, which is self-signed if parentKey is nil.
-func issueCertificate(template, parent *x509.Certificate, parentKey *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey, error) {
+func issueCertificate(
+	template, parent *x509.Certificate, parentKey *ecdsa.PrivateKey,
+) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, err
@@ -72,6 +89,7 @@ func issueCertificate(template, parent *x509.Certificate, parentKey *ecdsa.Priva
 	if parentKey == nil {
 		parentKey = key
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, parentKey)
 	if err != nil {
 		return nil, nil, err

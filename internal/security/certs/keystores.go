@@ -17,6 +17,7 @@ import (
 // isJKS reports whether data is a JKS store. Like Java, this package detects the format from the
 // contents, because the store type setting is often wrong.
 func isJKS(data []byte) bool { return bytes.HasPrefix(data, []byte{0xFE, 0xED, 0xFE, 0xED}) }
+
 func isPEM(data []byte) bool { return !isJKS(data) && bytes.Contains(data, []byte("-----BEGIN ")) }
 
 // parseCertChainAndKey parses a certificate chain and its key. Java stores are converted to PEM
@@ -24,18 +25,21 @@ func isPEM(data []byte) bool { return !isJKS(data) && bytes.Contains(data, []byt
 func (c *Config) parseCertChainAndKey(certData, keyData []byte) (cert tls.Certificate, err error) {
 	switch {
 	case isJKS(certData):
-		certData, err = jksKeyPairToPEM(certData, c.Identity.Password, cmp.Or(c.Key.Password, c.Identity.Password))
+		keyPassword := cmp.Or(c.Key.Password, c.Identity.Password)
+		certData, err = jksKeyPairToPEM(certData, c.Identity.Password, keyPassword)
 	case !isPEM(certData):
 		certData, err = pkcs12KeyPairToPEM(certData, c.Identity.Password)
 	}
 	if err != nil {
 		return cert, err
 	}
+
 	if c.Key.Path == "" {
 		keyData = certData
 	}
 	if cert, err = tls.X509KeyPair(certData, keyData); err != nil {
-		return cert, fmt.Errorf("%w. The key must belong to the certificate and have no password; %s names its file", err, c.Key.Setting)
+		return cert, fmt.Errorf("%w. The key must belong to the certificate and have no password; "+
+			"%s names its file", err, c.Key.Setting)
 	}
 	cert.Leaf, err = x509.ParseCertificate(cert.Certificate[0])
 	return cert, err
@@ -54,10 +58,11 @@ func pkcs12KeyPairToPEM(data []byte, password string) ([]byte, error) {
 	if err != nil {
 		return nil, explainPKCS12Error(err)
 	}
+
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	text := append(encodeKeyPEM(der), encodeCertificatePEM(leaf.Raw)...)
-	for _, c := range chain {
-		text = append(text, encodeCertificatePEM(c.Raw)...)
+	for _, cert := range chain {
+		text = append(text, encodeCertificatePEM(cert.Raw)...)
 	}
 	return text, err
 }
@@ -73,9 +78,11 @@ func explainPKCS12Error(err error) error {
 func openJKS(data []byte, password string) (keystore.KeyStore, error) {
 	store := keystore.New(keystore.WithOrderedAliases())
 	err := store.Load(bytes.NewReader(data), []byte(password))
+
+	// The JKS library has no error types, so match the error's text.
 	switch {
 	case err == nil:
-	case !strings.Contains(err.Error(), "invalid digest"): // the JKS library has no error types, so match the text
+	case !strings.Contains(err.Error(), "invalid digest"):
 		return store, fmt.Errorf("the JKS store is corrupt: %w", err)
 	case password != "":
 		return store, errors.New("the store's password is wrong, or the store is corrupt")
@@ -88,22 +95,24 @@ func jksKeyPairToPEM(data []byte, password, keyPassword string) (text []byte, er
 	if err != nil {
 		return nil, err
 	}
-	var keys []string
+
+	var keyAliases []string
 	for _, alias := range store.Aliases() {
 		if store.IsPrivateKeyEntry(alias) {
-			keys = append(keys, alias)
+			keyAliases = append(keyAliases, alias)
 		}
 	}
-	if len(keys) != 1 {
-		return nil, fmt.Errorf("the store has %d keys %q: want one", len(keys), keys)
+	if len(keyAliases) != 1 {
+		return nil, fmt.Errorf("the store has %d keys %q: want one", len(keyAliases), keyAliases)
 	}
-	entry, err := store.GetPrivateKeyEntry(keys[0], []byte(keyPassword))
+
+	entry, err := store.GetPrivateKeyEntry(keyAliases[0], []byte(keyPassword))
 	if err != nil {
-		return nil, fmt.Errorf("the password of the key %q is wrong or missing: %w", keys[0], err)
+		return nil, fmt.Errorf("the password of the key %q is wrong or missing: %w", keyAliases[0], err)
 	}
 	text = encodeKeyPEM(entry.PrivateKey)
-	for _, c := range entry.CertificateChain {
-		text = append(text, encodeCertificatePEM(c.Content)...)
+	for _, cert := range entry.CertificateChain {
+		text = append(text, encodeCertificatePEM(cert.Content)...)
 	}
 	return text, nil
 }
@@ -120,6 +129,7 @@ func parseCertPool(data []byte, password string) (_ *x509.CertPool, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(data) {
 		return nil, errors.New("the file has no certificate")
@@ -132,6 +142,7 @@ func jksTrustStoreToPEM(data []byte, password string) (text []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, alias := range store.Aliases() {
 		if entry, err := store.GetTrustedCertificateEntry(alias); err == nil {
 			text = append(text, encodeCertificatePEM(entry.Certificate.Content)...)
@@ -143,16 +154,18 @@ func jksTrustStoreToPEM(data []byte, password string) (text []byte, err error) {
 }
 
 func pkcs12TrustStoreToPEM(data []byte, password string) (text []byte, err error) {
-	list, err := pkcs12.DecodeTrustStore(data, password)
+	trusted, err := pkcs12.DecodeTrustStore(data, password)
 	if err != nil {
-		_, leaf, _, withKey := pkcs12.DecodeChain(data, password)
-		if withKey != nil {
+		// A key store can serve as a trust store too, with the certificate of its key.
+		_, leaf, _, chainErr := pkcs12.DecodeChain(data, password)
+		if chainErr != nil {
 			return nil, explainPKCS12Error(err)
 		}
-		list = []*x509.Certificate{leaf}
+		trusted = []*x509.Certificate{leaf}
 	}
-	for _, c := range list {
-		text = append(text, encodeCertificatePEM(c.Raw)...)
+
+	for _, cert := range trusted {
+		text = append(text, encodeCertificatePEM(cert.Raw)...)
 	}
 	return text, nil
 }

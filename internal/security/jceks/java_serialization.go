@@ -51,6 +51,7 @@ func (r *javaStreamReader) readBytes(n int) []byte {
 	if r.err != nil {
 		return nil
 	}
+
 	b := r.data[:n]
 	r.data = r.data[n:]
 	return b
@@ -72,8 +73,8 @@ func (r *javaStreamReader) readSerializedObject() object {
 		r.setErrorf("an entry is not a serialized Java object")
 	}
 	r.handles = nil
-	o, _ := r.readValue(0).(object)
-	return o
+	obj, _ := r.readValue(0).(object)
+	return obj
 }
 
 // readValue reads one serialized Java value: a string, a []byte, an object, a *class, or nil.
@@ -81,6 +82,7 @@ func (r *javaStreamReader) readValue(depth int) any {
 	if depth > maxDepth {
 		r.setErrorf("serialized objects are nested too deeply")
 	}
+
 	code := r.readUint(1)
 	switch code {
 	case tcNull:
@@ -95,14 +97,14 @@ func (r *javaStreamReader) readValue(depth int) any {
 	case tcClassDesc:
 		return r.readClassDescriptor(depth)
 	case tcArray:
-		c, ok := r.readValue(depth + 1).(*class)
-		if ok && c.name == "[B" {
+		desc, ok := r.readValue(depth + 1).(*class)
+		if ok && desc.name == "[B" {
 			return r.recordForBackReference(r.readBytes(r.readUint(4)))
 		}
 	case tcObject:
-		c, ok := r.readValue(depth + 1).(*class)
+		desc, ok := r.readValue(depth + 1).(*class)
 		if ok {
-			return r.readObject(c, depth)
+			return r.readObject(desc, depth)
 		}
 	}
 	r.setErrorf("unsupported serialized value with type code %#x", code)
@@ -114,19 +116,21 @@ func (r *javaStreamReader) recordForBackReference(value any) any {
 	return value
 }
 
-func (r *javaStreamReader) readObject(c *class, depth int) object {
-	o := object{}
-	r.recordForBackReference(o)
-	for _, name := range c.fields {
-		o[name] = r.readValue(depth + 1)
+func (r *javaStreamReader) readObject(desc *class, depth int) object {
+	obj := object{}
+	r.recordForBackReference(obj)
+	for _, name := range desc.fields {
+		obj[name] = r.readValue(depth + 1)
 	}
-	return o
+	return obj
 }
 
 func (r *javaStreamReader) readClassDescriptor(depth int) *class {
-	c := &class{name: r.readString()}
+	desc := &class{name: r.readString()}
 	r.readBytes(8) // skip the serialVersionUID
-	r.recordForBackReference(c)
+	r.recordForBackReference(desc)
+
+	// Only plain serializable classes are supported, and only fields that hold objects or arrays.
 	supported := r.readUint(1) == scSerializable
 	var fields []string
 	for n := r.readUint(2); n > 0 && supported; n-- {
@@ -136,12 +140,13 @@ func (r *javaStreamReader) readClassDescriptor(depth int) *class {
 		r.readValue(depth + 1) // skip the field's type
 	}
 	if !supported || r.readUint(1) != tcEndBlockData {
-		r.setErrorf("unsupported serialized class %q", c.name)
+		r.setErrorf("unsupported serialized class %q", desc.name)
 	}
+
 	super, ok := r.readValue(depth + 1).(*class)
 	if ok {
-		c.fields = append(c.fields, super.fields...)
+		desc.fields = append(desc.fields, super.fields...)
 	}
-	c.fields = append(c.fields, fields...)
-	return c
+	desc.fields = append(desc.fields, fields...)
+	return desc
 }

@@ -49,15 +49,17 @@ func Parse(data []byte, password string) (*Store, error) {
 	if !bytes.Equal(computeStoreDigest(body, password), data[len(body):]) {
 		return nil, ErrPassword
 	}
-	s := &Store{password: password, sealed: map[string]object{}}
+
+	store := &Store{password: password, sealed: map[string]object{}}
 	r := &javaStreamReader{data: body[len(header):]}
-	for n := r.readUint(4); n > 0 && r.err == nil; n-- {
+	for remaining := r.readUint(4); remaining > 0 && r.err == nil; remaining-- {
 		tag := r.readUint(4)
 		alias := r.readString()
 		r.readBytes(8) // skip the entry's creation time
+
 		switch tag {
 		case tagSecret:
-			s.sealed[alias] = r.readSerializedObject()
+			store.sealed[alias] = r.readSerializedObject()
 		case tagPrivateKey:
 			r.readBytes(r.readUint(4))
 			r.skipCertificates(r.readUint(4))
@@ -70,7 +72,7 @@ func Parse(data []byte, password string) (*Store, error) {
 	if r.err != nil {
 		return nil, r.err
 	}
-	return s, nil
+	return store, nil
 }
 
 func (r *javaStreamReader) skipCertificates(n int) {
@@ -97,11 +99,14 @@ func (s *Store) DecryptSecret(alias string) (secret string, found bool, err erro
 	if !found {
 		return "", false, nil
 	}
+
 	plaintext, err := decryptSealedObject(sealed, s.password)
 	if err != nil {
 		return "", false, fmt.Errorf("alias %s: %w", alias, err)
 	}
-	r := &javaStreamReader{data: plaintext} // no need to strip the cipher padding: parsing stops before it
+
+	// The cipher's padding need not be stripped, because parsing stops before it.
+	r := &javaStreamReader{data: plaintext}
 	key, ok := r.readSerializedObject()["key"].([]byte)
 	if r.err != nil || !ok {
 		return "", false, fmt.Errorf("alias %s: %w", alias, ErrPassword)
@@ -114,6 +119,7 @@ func decryptSealedObject(sealed object, password string) ([]byte, error) {
 	if algorithm != "PBEWithMD5AndTripleDES" {
 		return nil, fmt.Errorf("unsupported algorithm %q", algorithm)
 	}
+
 	content, _ := sealed["encryptedContent"].([]byte)
 	encoded, _ := sealed["encodedParams"].([]byte)
 	var params struct {
@@ -121,10 +127,11 @@ func decryptSealedObject(sealed object, password string) ([]byte, error) {
 		Iterations int
 	}
 	_, err := asn1.Unmarshal(encoded, &params)
-	if err != nil || len(params.Salt) != 8 || params.Iterations < 1 ||
-		params.Iterations > maxIterations || len(content)%des.BlockSize != 0 {
+	validIterations := 1 <= params.Iterations && params.Iterations <= maxIterations
+	if err != nil || len(params.Salt) != 8 || !validIterations || len(content)%des.BlockSize != 0 {
 		return nil, errors.New("invalid encryption parameters")
 	}
+
 	key, iv := deriveCipherKeyAndIV(password, params.Salt, params.Iterations)
 	block, err := des.NewTripleDESCipher(key)
 	if err != nil {
@@ -142,6 +149,7 @@ func deriveCipherKeyAndIV(password string, salt []byte, iterations int) (key, iv
 	if bytes.Equal(halves[0], halves[1]) {
 		slices.Reverse(halves[0])
 	}
+
 	var derived []byte
 	for _, state := range halves {
 		for range iterations {

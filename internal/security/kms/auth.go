@@ -37,11 +37,12 @@ func TokenAuth(uri string, tokens []dfs.Token) func(*http.Request) error {
 			services[u.Host] = true
 		}
 	}
+
 	for i := range tokens {
 		if tokens[i].Kind == TokenKind && services[tokens[i].Service] {
-			text := token.EncodeURLString(&tokens[i])
+			encoded := token.EncodeURLString(&tokens[i])
 			return func(r *http.Request) error {
-				r.Header.Set(TokenHeader, text)
+				r.Header.Set(TokenHeader, encoded)
 				return nil
 			}
 		}
@@ -59,22 +60,25 @@ func (c *Client) GetDelegationToken(ctx context.Context, renewer string) (*dfs.T
 	if err := c.callWithFailover(ctx, http.MethodGet, "", query, nil, &resp); err != nil {
 		return nil, err
 	}
-	t, err := token.ParseURLString(resp.Token.URLString)
-	if err != nil || t.Kind != TokenKind {
+
+	issued, err := token.ParseURLString(resp.Token.URLString)
+	if err != nil || issued.Kind != TokenKind {
 		return nil, c.invalidResponseError()
 	}
-	t.Service = c.uri
-	return t, nil
+	issued.Service = c.uri
+	return issued, nil
 }
 
 // RenewToken extends a token and returns its expiry. It needs the renewer's Kerberos ticket.
 func (c *Client) RenewToken(ctx context.Context, t *dfs.Token) (time.Time, error) {
+	query := url.Values{"op": {"RENEWDELEGATIONTOKEN"}, "token": {token.EncodeURLString(t)}}
 	var resp struct{ Long int64 }
-	err := c.callWithFailover(ctx, http.MethodPut, "", url.Values{"op": {"RENEWDELEGATIONTOKEN"}, "token": {token.EncodeURLString(t)}}, nil, &resp)
+	err := c.callWithFailover(ctx, http.MethodPut, "", query, nil, &resp)
 	return time.UnixMilli(resp.Long), err
 }
 
-// CancelToken revokes a delegation token. Only the token's owner or renewer is allowed to.
+// CancelToken revokes a delegation token. Only the token's owner or renewer may cancel it.
 func (c *Client) CancelToken(ctx context.Context, t *dfs.Token) error {
-	return c.callWithFailover(ctx, http.MethodPut, "", url.Values{"op": {"CANCELDELEGATIONTOKEN"}, "token": {token.EncodeURLString(t)}}, nil, nil)
+	query := url.Values{"op": {"CANCELDELEGATIONTOKEN"}, "token": {token.EncodeURLString(t)}}
+	return c.callWithFailover(ctx, http.MethodPut, "", query, nil, nil)
 }

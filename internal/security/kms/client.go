@@ -57,15 +57,21 @@ func BaseURLs(uri string) (bases []string, err error) {
 	rest, isKMS := strings.CutPrefix(uri, "kms://")
 	scheme, rest, _ := strings.Cut(rest, "@")
 	hosts, dir, _ := strings.Cut(rest, "/")
+
+	// All hosts share one port. A colon inside the brackets of an IPv6 address does not begin it.
 	port := ""
 	if i := strings.LastIndexByte(hosts, ':'); i > strings.LastIndexByte(hosts, ']') {
 		hosts, port = hosts[:i], hosts[i:]
 	}
+
+	validScheme := isKMS && (scheme == "http" || scheme == "https")
 	for host := range strings.SplitSeq(hosts, ";") {
 		base := scheme + "://" + host + port + strings.TrimRight("/"+dir, "/") + "/v1/"
-		u, err := url.Parse(base)
-		if !isKMS || scheme != "http" && scheme != "https" || err != nil || u.Hostname() == "" || u.User != nil || strings.ContainsAny(base, "?#,") {
-			return nil, dfs.Errorf(dfs.IllegalArgument, "%q is not a key server URI: want kms://http@HOST:PORT/kms or kms://https@HOST:PORT/kms", uri)
+		parsed, err := url.Parse(base)
+		validHost := err == nil && parsed.Hostname() != "" && parsed.User == nil
+		if !validScheme || !validHost || strings.ContainsAny(base, "?#,") {
+			return nil, dfs.Errorf(dfs.IllegalArgument,
+				"%q is not a key server URI: want kms://http@HOST:PORT/kms or kms://https@HOST:PORT/kms", uri)
 		}
 		bases = append(bases, base)
 	}
@@ -78,22 +84,30 @@ func Open(uri string, opt Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &http.Transport{MaxIdleConnsPerHost: 16, IdleConnTimeout: 30 * time.Second}
+
+	transport := &http.Transport{MaxIdleConnsPerHost: 16, IdleConnTimeout: 30 * time.Second}
 	if opt.Dial != nil {
-		t.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return opt.Dial(ctx, addr) }
+		transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+			return opt.Dial(ctx, addr)
+		}
 	}
 	if opt.TLS != nil && strings.HasPrefix(bases[0], "https:") {
-		if t.TLSClientConfig, err = opt.TLS(); err != nil {
+		if transport.TLSClientConfig, err = opt.TLS(); err != nil {
 			return nil, &dfs.Error{Msg: "The key server " + uri + " is unreachable: " + err.Error(), Err: err}
 		}
 	}
+
 	// Never follow redirects, which could leak credentials or a key to another host.
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &Client{
 		uri:      uri,
 		baseURLs: bases,
 		opt:      opt,
-		http:     http.Client{Transport: t, CheckRedirect: noRedirect, Timeout: cmp.Or(opt.Timeout, DefaultTimeout)},
+		http: http.Client{
+			Transport:     transport,
+			CheckRedirect: noRedirect,
+			Timeout:       cmp.Or(opt.Timeout, DefaultTimeout),
+		},
 	}, nil
 }
 
@@ -104,13 +118,16 @@ func (c *Client) String() string { return c.uri }
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // callWithFailover tries each server in turn until one responds.
-func (c *Client) callWithFailover(ctx context.Context, method, path string, query url.Values, in, out any) (err error) {
+func (c *Client) callWithFailover(
+	ctx context.Context, method, path string, query url.Values, in, out any,
+) (err error) {
 	var body []byte
 	if in != nil {
 		if body, err = json.Marshal(in); err != nil {
 			return err
 		}
 	}
+
 	if query == nil {
 		query = url.Values{}
 	}
@@ -120,11 +137,13 @@ func (c *Client) callWithFailover(ctx context.Context, method, path string, quer
 	if c.opt.RealUser != "" {
 		query.Set("doAs", c.opt.User)
 	}
+
 	first := int(c.preferred.Load())
-	for k := range c.baseURLs {
-		at := (first + k) % len(c.baseURLs)
-		if err = c.doRequest(ctx, method, c.baseURLs[at]+path+"?"+query.Encode(), body, out); !dfs.Is(err, dfs.Unavailable) {
-			c.preferred.Store(uint32(at))
+	for i := range c.baseURLs {
+		server := (first + i) % len(c.baseURLs)
+		err = c.doRequest(ctx, method, c.baseURLs[server]+path+"?"+query.Encode(), body, out)
+		if !dfs.Is(err, dfs.Unavailable) {
+			c.preferred.Store(uint32(server))
 			break
 		}
 	}
@@ -139,9 +158,14 @@ func (c *Client) doRequest(ctx context.Context, method, target string, body []by
 	req.Header.Set("Content-Type", "application/json")
 	if c.opt.Authenticate != nil {
 		if err := c.opt.Authenticate(req); err != nil {
-			return &dfs.Error{Kind: dfs.Authentication, Msg: "The key server " + c.uri + " is unreachable: " + err.Error(), Err: err}
+			return &dfs.Error{
+				Kind: dfs.Authentication,
+				Msg:  "The key server " + c.uri + " is unreachable: " + err.Error(),
+				Err:  err,
+			}
 		}
 	}
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return c.unreachableError(ctx, err)
@@ -151,6 +175,7 @@ func (c *Client) doRequest(ctx context.Context, method, target string, body []by
 	if err != nil {
 		return c.unreachableError(ctx, err)
 	}
+
 	if resp.StatusCode/100 != 2 {
 		return c.responseError(resp, respBody)
 	}
@@ -168,7 +193,11 @@ func (c *Client) unreachableError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		kind = dfs.Canceled
 	}
-	return &dfs.Error{Kind: kind, Msg: fmt.Sprintf("The key server %s (%s) can't be reached: %v", c.uri, PathKey, err), Err: err}
+	return &dfs.Error{
+		Kind: kind,
+		Msg:  fmt.Sprintf("The key server %s (%s) can't be reached: %v", c.uri, PathKey, err),
+		Err:  err,
+	}
 }
 
 func (c *Client) invalidResponseError() error {
@@ -177,25 +206,28 @@ func (c *Client) invalidResponseError() error {
 
 // responseError converts a failed response to an error, with the key server's message if any.
 func (c *Client) responseError(resp *http.Response, body []byte) error {
-	var f ErrorResponse
-	if json.Unmarshal(body, &f) != nil || f.Exception.Message == "" {
-		f.Exception.Message = "The key server " + c.uri + " returned " + resp.Status
+	var failure ErrorResponse
+	if json.Unmarshal(body, &failure) != nil || failure.Exception.Message == "" {
+		failure.Exception.Message = "The key server " + c.uri + " returned " + resp.Status
 	}
+
 	kind := dfs.Other
 	switch resp.StatusCode {
 	case http.StatusUnauthorized:
 		kind = dfs.Authentication
 		if c.opt.Authenticate == nil {
-			f.Exception.Message += ": it requires a Kerberos ticket or a token of the kind " + TokenKind + ", and this client has neither"
+			failure.Exception.Message += ": it requires a Kerberos ticket or a token of the kind " + TokenKind +
+				", and this client has neither"
 		} else {
-			f.Exception.Message += ": it did not accept the Kerberos ticket. Its hadoop.kms.authentication.type must be kerberos"
+			failure.Exception.Message += ": it did not accept the Kerberos ticket. " +
+				"Its hadoop.kms.authentication.type must be kerberos"
 		}
 	case http.StatusForbidden:
 		kind = dfs.Authorization
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		kind = dfs.Unavailable
 	}
-	return &dfs.Error{Kind: kind, Msg: f.Exception.Message}
+	return &dfs.Error{Kind: kind, Msg: failure.Exception.Message}
 }
 
 func keyURLPath(keyName, suffix string) string { return "key/" + url.PathEscape(keyName) + suffix }
@@ -227,16 +259,18 @@ func (c *Client) KeyNames(ctx context.Context) (names []string, err error) {
 }
 
 // Metadata returns a key's metadata. It fails if the key does not exist.
-func (c *Client) Metadata(ctx context.Context, name string) (m Metadata, err error) {
-	if err = c.callWithFailover(ctx, http.MethodGet, keyURLPath(name, "/_metadata"), nil, nil, &m); err == nil && m.Cipher == "" {
+func (c *Client) Metadata(ctx context.Context, name string) (metadata Metadata, err error) {
+	err = c.callWithFailover(ctx, http.MethodGet, keyURLPath(name, "/_metadata"), nil, nil, &metadata)
+	if err == nil && metadata.Cipher == "" {
 		err = dfs.Errorf(dfs.Other, "Key %s doesn't exist.", name)
 	}
-	return m, err
+	return metadata, err
 }
 
 // GenerateEDEKs returns n new file keys, encrypted with the latest version of the named key.
 func (c *Client) GenerateEDEKs(ctx context.Context, keyName string, n int) (keys []Wrapped, err error) {
-	err = c.callWithFailover(ctx, http.MethodGet, keyURLPath(keyName, "/_eek"), url.Values{"eek_op": {"generate"}, "num_keys": {strconv.Itoa(n)}}, nil, &keys)
+	query := url.Values{"eek_op": {"generate"}, "num_keys": {strconv.Itoa(n)}}
+	err = c.callWithFailover(ctx, http.MethodGet, keyURLPath(keyName, "/_eek"), query, nil, &keys)
 	if err == nil && (len(keys) == 0 || !areValidEDEKs(keys)) {
 		err = c.invalidResponseError()
 	}
@@ -245,8 +279,11 @@ func (c *Client) GenerateEDEKs(ctx context.Context, keyName string, n int) (keys
 
 // areValidEDEKs reports whether all keys are well-formed and usable for encrypting files.
 func areValidEDEKs(keys []Wrapped) bool {
-	for _, k := range keys {
-		if n := len(k.Key.Material); k.Version == "" || len(k.Version) > 1024 || len(k.IV) != 16 || n != 16 && n != 24 && n != 32 {
+	for _, key := range keys {
+		size := len(key.Key.Material)
+		validSize := size == 16 || size == 24 || size == 32
+		validVersion := key.Version != "" && len(key.Version) <= 1024
+		if !validSize || !validVersion || len(key.IV) != 16 {
 			return false
 		}
 	}
@@ -255,12 +292,14 @@ func areValidEDEKs(keys []Wrapped) bool {
 
 // ReencryptEDEKs re-encrypts file keys with the latest version of the named key.
 func (c *Client) ReencryptEDEKs(ctx context.Context, keyName string, old []Wrapped) (keys []Wrapped, err error) {
-	if err := c.callWithFailover(ctx, http.MethodPost, keyURLPath(keyName, "/_reencryptbatch"), nil, old, &keys); err != nil {
+	path := keyURLPath(keyName, "/_reencryptbatch")
+	if err := c.callWithFailover(ctx, http.MethodPost, path, nil, old, &keys); err != nil {
 		return nil, err
 	}
 	if len(keys) != len(old) || !areValidEDEKs(keys) {
 		return nil, c.invalidResponseError()
 	}
+
 	for i := range keys {
 		// Check by their IVs that the keys came back in the order sent. Storing another file's key
 		// would make a file permanently unreadable.
@@ -272,14 +311,16 @@ func (c *Client) ReencryptEDEKs(ctx context.Context, keyName string, old []Wrapp
 }
 
 // Unwrap has the key server decrypt a file's key, and returns the file's Cipher.
-func (c *Client) Unwrap(ctx context.Context, e *dfs.FileEncryption) (*Cipher, error) {
+func (c *Client) Unwrap(ctx context.Context, encryption *dfs.FileEncryption) (*Cipher, error) {
+	path := "keyversion/" + url.PathEscape(encryption.KeyVersion) + "/_eek"
+	query := url.Values{"eek_op": {"decrypt"}}
+	req := UnwrapRequest{Name: encryption.Key, IV: encryption.IV, Material: encryption.Wrapped}
 	var key Version
-	err := c.callWithFailover(ctx, http.MethodPost, "keyversion/"+url.PathEscape(e.KeyVersion)+"/_eek", url.Values{"eek_op": {"decrypt"}},
-		UnwrapRequest{Name: e.Key, IV: e.IV, Material: e.Wrapped}, &key)
-	if err != nil {
+	if err := c.callWithFailover(ctx, http.MethodPost, path, query, req, &key); err != nil {
 		return nil, err
 	}
-	cipher, err := NewCipher(key.Material, e.IV)
+
+	cipher, err := NewCipher(key.Material, encryption.IV)
 	if err != nil {
 		return nil, c.invalidResponseError()
 	}

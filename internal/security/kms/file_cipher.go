@@ -23,7 +23,7 @@ func NewCipher(key, iv []byte) (*Cipher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("a key has %d bytes, not 16, 24 or 32", len(key))
 	}
-	return &Cipher{block, binary.BigEndian.Uint64(iv), binary.BigEndian.Uint64(iv[8:])}, nil
+	return &Cipher{block: block, high: binary.BigEndian.Uint64(iv), low: binary.BigEndian.Uint64(iv[8:])}, nil
 }
 
 // XOR encrypts or decrypts src into dst, which may be the same slice. offset is the position of src
@@ -34,8 +34,10 @@ func (c *Cipher) XOR(dst, src []byte, offset int64) {
 	binary.BigEndian.PutUint64(counter[:], c.high+carry)
 	binary.BigEndian.PutUint64(counter[8:], low)
 	stream := cipher.NewCTR(c.block, counter[:])
-	before := counter[:offset%aes.BlockSize]
-	stream.XORKeyStream(before, before)
+
+	// Discard the key stream for the part of the AES block that precedes offset.
+	skipped := counter[:offset%aes.BlockSize]
+	stream.XORKeyStream(skipped, skipped)
 	stream.XORKeyStream(dst, src)
 }
 
@@ -50,6 +52,7 @@ func WrapFileKey(zoneKey, iv, fileKey []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]byte, len(fileKey))
 	c.XOR(out, fileKey, 0)
 	return out, nil

@@ -27,7 +27,8 @@ func (b Bytes) MarshalText() ([]byte, error) { return base64.RawURLEncoding.Appe
 
 // UnmarshalText decodes either base64 alphabet. Its error omits the text, which may be a key.
 func (b *Bytes) UnmarshalText(text []byte) (err error) {
-	normalized := strings.ReplaceAll(strings.ReplaceAll(strings.TrimRight(string(text), "=\r\n"), "+", "-"), "/", "_")
+	unpadded := strings.TrimRight(string(text), "=\r\n")
+	normalized := strings.ReplaceAll(strings.ReplaceAll(unpadded, "+", "-"), "/", "_")
 	if *b, err = base64.RawURLEncoding.DecodeString(normalized); err != nil {
 		return errors.New("bytes are not in base64")
 	}
