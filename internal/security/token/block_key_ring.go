@@ -25,18 +25,19 @@ func (r *BlockKeyRing) Add(keys *BlockKeys, now time.Time) {
 	if r.keys == nil {
 		r.keys = map[int32]BlockKey{}
 	}
-	for _, k := range keys.All {
-		r.keys[k.ID] = k
+
+	for _, key := range keys.All {
+		r.keys[key.ID] = key
 	}
-	maps.DeleteFunc(r.keys, func(_ int32, k BlockKey) bool { return k.Expiry < now.UnixMilli() })
+	maps.DeleteFunc(r.keys, func(_ int32, key BlockKey) bool { return key.Expiry < now.UnixMilli() })
 }
 
 // lookupSecret returns a key's secret, or nil if the key is unknown or expired.
 func (r *BlockKeyRing) lookupSecret(keyID int32, now time.Time) []byte {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if k := r.keys[keyID]; k.Expiry >= now.UnixMilli() && len(k.Secret) > 0 {
-		return k.Secret
+	if key := r.keys[keyID]; key.Expiry >= now.UnixMilli() && len(key.Secret) > 0 {
+		return key.Secret
 	}
 	return nil
 }
@@ -76,31 +77,40 @@ func rejectedErrorf(cause Cause, format string, args ...any) error {
 // It returns a *RejectedError if the token is invalid or expired.
 func (r *BlockKeyRing) SASLPassword(identifier []byte, now time.Time) (*Block, []byte, error) {
 	if len(identifier) == 0 {
-		return nil, nil, rejectedErrorf(CauseMissing, "No block token was sent, and this DataNode has dfs.block.access.token.enable=true")
+		return nil, nil, rejectedErrorf(CauseMissing,
+			"No block token was sent, and this DataNode has dfs.block.access.token.enable=true")
 	}
-	b, err := ParseBlockIdentifier(identifier)
+	block, err := ParseBlockIdentifier(identifier)
 	if err != nil {
 		return nil, nil, rejectedErrorf(CauseMalformed, "Unable to de-serialize block token identifier")
 	}
-	if b.Expiry < now.UnixMilli() {
-		return nil, nil, rejectedErrorf(CauseExpired, "Block token with %v is expired. The DataNode's time is %d.", b, now.UnixMilli())
+
+	if block.Expiry < now.UnixMilli() {
+		return nil, nil, rejectedErrorf(CauseExpired,
+			"Block token with %v is expired. The DataNode's time is %d.", block, now.UnixMilli())
 	}
-	secret := r.lookupSecret(b.KeyID, now)
+
+	secret := r.lookupSecret(block.KeyID, now)
 	if secret == nil {
-		return nil, nil, rejectedErrorf(CauseUnknownKey, "Can't re-compute password for %v, since the required block key (keyID=%d) doesn't exist.", b, b.KeyID)
+		return nil, nil, rejectedErrorf(CauseUnknownKey,
+			"Can't re-compute password for %v, since the required block key (keyID=%d) doesn't exist.",
+			block, block.KeyID)
 	}
-	return b, Sign(secret, identifier), nil
+	return block, Sign(secret, identifier), nil
 }
 
 // DataKeySecret recomputes the secret of a client's data encryption key from its block key ID and
 // nonce. Errors are of type *RejectedError.
 func (r *BlockKeyRing) DataKeySecret(keyID int32, nonce []byte, now time.Time) ([]byte, error) {
 	if len(nonce) != nonceSize {
-		return nil, rejectedErrorf(CauseMalformed, "The nonce of the encryption key has %d bytes instead of %d", len(nonce), nonceSize)
+		return nil, rejectedErrorf(CauseMalformed, "The nonce of the encryption key has %d bytes instead of %d",
+			len(nonce), nonceSize)
 	}
+
 	secret := r.lookupSecret(keyID, now)
 	if secret == nil {
-		return nil, rejectedErrorf(CauseUnknownKey, "Can't re-compute encryption key for nonce, since the required block key (keyID=%d) doesn't exist.", keyID)
+		return nil, rejectedErrorf(CauseUnknownKey, "Can't re-compute encryption key for nonce, "+
+			"since the required block key (keyID=%d) doesn't exist.", keyID)
 	}
 	return Sign(secret, nonce), nil
 }
@@ -119,23 +129,24 @@ func (r *BlockKeyRing) CheckAccess(t *dfs.Token, want Access, now time.Time) err
 	if t == nil {
 		t = new(dfs.Token)
 	}
-	b, password, err := r.SASLPassword(t.Identifier, now)
+	block, password, err := r.SASLPassword(t.Identifier, now)
 	if err != nil {
 		return err
 	}
+
 	wrong := func(cause Cause, what string) error {
-		return rejectedErrorf(cause, "Block token with %v doesn't %s", b, what)
+		return rejectedErrorf(cause, "Block token with %v doesn't %s", block, what)
 	}
 	switch {
 	case !hmac.Equal(password, t.Password):
 		return wrong(CauseForged, "have the correct token password")
-	case b.Pool != want.Pool || b.ID != want.ID:
+	case block.Pool != want.Pool || block.ID != want.ID:
 		return wrong(CauseOtherBlock, fmt.Sprintf("apply to block %.100s:blk_%d", want.Pool, int64(want.ID)))
-	case b.Modes&want.Modes != want.Modes:
+	case block.Modes&want.Modes != want.Modes:
 		return wrong(CauseOtherMode, fmt.Sprintf("have %v permission", want.Modes))
-	case !isAllowedOrUnspecified(b.Types, want.Type):
+	case !isAllowedOrUnspecified(block.Types, want.Type):
 		return wrong(CauseOtherStorage, fmt.Sprintf("apply to the storage type %v", want.Type))
-	case !isAllowedOrUnspecified(b.Storages, want.Storage):
+	case !isAllowedOrUnspecified(block.Storages, want.Storage):
 		return wrong(CauseOtherStorage, fmt.Sprintf("apply to the storage %.100s", want.Storage))
 	}
 	return nil

@@ -23,7 +23,8 @@ type BlockConfig struct {
 
 // WithDefaults returns a copy of c with all defaults filled in.
 func (c BlockConfig) WithDefaults() BlockConfig {
-	c.Lifetime, c.Interval = cmp.Or(c.Lifetime, 10*time.Hour), cmp.Or(c.Interval, 10*time.Hour)
+	c.Lifetime = cmp.Or(c.Lifetime, 10*time.Hour)
+	c.Interval = cmp.Or(c.Interval, 10*time.Hour)
 	return c
 }
 
@@ -46,7 +47,8 @@ type BlockKeys struct {
 
 // Sign returns a block token for b, signed with the current key. It sets the expiry and key ID.
 func (k *BlockKeys) Sign(b Block, now time.Time, useProtobuf bool) *dfs.Token {
-	b.Expiry, b.KeyID = now.UnixMilli()+k.LifetimeMS, k.Current.ID
+	b.Expiry = now.UnixMilli() + k.LifetimeMS
+	b.KeyID = k.Current.ID
 	identifier := b.Encode(useProtobuf)
 	return &dfs.Token{Identifier: identifier, Password: Sign(k.Current.Secret, identifier), Kind: KindBlock}
 }
@@ -122,17 +124,19 @@ func NewBlockTokenIssuer(cfg BlockConfig, nameNodeIndex, nameNodeCount int, now 
 	if !cfg.Enable {
 		return nil
 	}
+
 	size := int64(math.MaxInt32 / nameNodeCount)
-	is := &BlockTokenIssuer{
+	issuer := &BlockTokenIssuer{
 		BlockConfig: cfg.WithDefaults(),
 		first:       1 + int64(nameNodeIndex)*size,
 		size:        size,
 		serial:      int64(binary.BigEndian.Uint32(randomBytes(4))),
 	}
-	is.rollMu.Lock()
-	defer is.rollMu.Unlock()
-	is.rollKeysLocked([]BlockKey{is.newKeyLocked()}, now)
-	return is
+
+	issuer.rollMu.Lock()
+	defer issuer.rollMu.Unlock()
+	issuer.rollKeysLocked([]BlockKey{issuer.newKeyLocked()}, now)
+	return issuer
 }
 
 func (is *BlockTokenIssuer) newKeyLocked() BlockKey {
@@ -145,13 +149,15 @@ func (is *BlockTokenIssuer) Keys(now time.Time) *BlockKeys {
 	if is == nil {
 		return nil
 	}
-	if k := is.latest.Load(); !k.isRollDue(now) {
-		return &k.BlockKeys
+	if keys := is.latest.Load(); !keys.isRollDue(now) {
+		return &keys.BlockKeys
 	}
+
+	// Check again under the lock, because another goroutine may have rolled the keys.
 	is.rollMu.Lock()
 	defer is.rollMu.Unlock()
-	if k := is.latest.Load(); k.isRollDue(now) {
-		is.rollKeysLocked(k.All, now)
+	if keys := is.latest.Load(); keys.isRollDue(now) {
+		is.rollKeysLocked(keys.All, now)
 	}
 	return &is.latest.Load().BlockKeys
 }
@@ -159,17 +165,24 @@ func (is *BlockTokenIssuer) Keys(now time.Time) *BlockKeys {
 // rollKeysLocked starts signing with the next key, which DataNodes already have, and generates a
 // new next key.
 func (is *BlockTokenIssuer) rollKeysLocked(old []BlockKey, now time.Time) {
-	ms := now.UnixMilli()
+	nowMS := now.UnixMilli()
 	interval := is.Interval.Milliseconds()
 	lifetime := is.Lifetime.Milliseconds()
-	k := &keyGeneration{BlockKeys{IntervalMS: interval, LifetimeMS: lifetime, Current: old[len(old)-1]}, now.Add(is.Interval)}
+
+	// The last of the old keys becomes current. The others stay until they expire.
+	keys := &keyGeneration{
+		BlockKeys: BlockKeys{IntervalMS: interval, LifetimeMS: lifetime, Current: old[len(old)-1]},
+		rollAt:    now.Add(is.Interval),
+	}
 	for _, key := range old[:len(old)-1] {
-		if key.Expiry >= ms {
-			k.All = append(k.All, key)
+		if key.Expiry >= nowMS {
+			keys.All = append(keys.All, key)
 		}
 	}
+
 	next := is.newKeyLocked()
-	k.Current.Expiry, next.Expiry = ms+2*interval+lifetime, ms+3*interval+lifetime
-	k.All = append(k.All, k.Current, next)
-	is.latest.Store(k)
+	keys.Current.Expiry = nowMS + 2*interval + lifetime
+	next.Expiry = nowMS + 3*interval + lifetime
+	keys.All = append(keys.All, keys.Current, next)
+	is.latest.Store(keys)
 }

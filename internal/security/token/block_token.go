@@ -59,39 +59,51 @@ func (b *Block) Encode(useProtobuf bool) []byte {
 	if useProtobuf {
 		return b.encodeProtobuf()
 	}
+
 	out := make([]byte, 0, 48+len(b.User)+len(b.Pool)+56*len(b.Storages))
-	out = appendVLong(appendVLong(out, b.Expiry), int64(b.KeyID))
-	out = appendVLong(appendString(appendString(out, b.User), b.Pool), int64(b.ID))
+	out = appendVLong(out, b.Expiry)
+	out = appendVLong(out, int64(b.KeyID))
+	out = appendString(out, b.User)
+	out = appendString(out, b.Pool)
+	out = appendVLong(out, int64(b.ID))
+
 	modes := b.Modes.names()
 	out = appendVLong(out, int64(len(modes)))
 	for _, name := range modes {
 		out = appendText(out, name)
 	}
+
 	out = appendVLong(out, int64(len(b.Types)))
-	for _, t := range b.Types {
-		out = appendText(out, t.String())
+	for _, storageType := range b.Types {
+		out = appendText(out, storageType.String())
 	}
+
 	out = appendVLong(out, int64(len(b.Storages)))
-	for _, s := range b.Storages {
-		out = appendString(out, s)
+	for _, storage := range b.Storages {
+		out = appendString(out, storage)
 	}
 	return out
 }
 
 func (b *Block) encodeProtobuf() []byte {
-	m := securitypb.BlockTokenIdentifier{
-		Expiry: new(uint64(b.Expiry)), KeyId: new(uint32(b.KeyID)), User: &b.User, Pool: &b.Pool,
-		BlockId: new(uint64(b.ID)), Storages: b.Storages,
+	msg := securitypb.BlockTokenIdentifier{
+		Expiry:   new(uint64(b.Expiry)),
+		KeyId:    new(uint32(b.KeyID)),
+		User:     &b.User,
+		Pool:     &b.Pool,
+		BlockId:  new(uint64(b.ID)),
+		Storages: b.Storages,
 	}
 	for bit := range modeNames {
 		if b.Modes&(1<<bit) != 0 {
-			m.Modes = append(m.Modes, uint32(bit+1))
+			msg.Modes = append(msg.Modes, uint32(bit+1))
 		}
 	}
-	for _, t := range b.Types {
-		m.StorageTypes = append(m.StorageTypes, uint32(t))
+	for _, storageType := range b.Types {
+		msg.StorageTypes = append(msg.StorageTypes, uint32(storageType))
 	}
-	out, _ := m.MarshalVT() // fails only for a missing required field
+
+	out, _ := msg.MarshalVT() // fails only for a missing required field
 	return out
 }
 
@@ -116,61 +128,77 @@ func (r *writableReader) readString() string {
 // ParseBlockIdentifier decodes an identifier in either format. Errors are dfs.InvalidToken.
 func ParseBlockIdentifier(identifier []byte) (*Block, error) {
 	r := writableReader{b: identifier, failed: len(identifier) == 0 || len(identifier) > maxBlockIdentifier}
-	b := new(Block)
+	block := new(Block)
 	switch {
 	case r.failed:
 	case int8(identifier[0]) > 0: // a positive first byte means protobuf, not the legacy format
-		r.readProtobufBlockIdentifier(b)
+		r.readProtobufBlockIdentifier(block)
 	default:
-		r.readLegacyBlockIdentifier(b)
+		r.readLegacyBlockIdentifier(block)
 	}
-	return b, r.checkFullyDecoded("identifier of a block token")
+	return block, r.checkFullyDecoded("identifier of a block token")
 }
 
 // readLegacyBlockIdentifier reads a block token identifier in Hadoop's Writable format. Hadoop 2
 // omits all fields after the access modes.
-func (r *writableReader) readLegacyBlockIdentifier(b *Block) {
-	*b = Block{Expiry: r.readVLong(), KeyID: int32(r.readVLong()), User: r.readString(), Pool: r.readString(), ID: dfs.BlockID(r.readVLong())}
+func (r *writableReader) readLegacyBlockIdentifier(block *Block) {
+	*block = Block{
+		Expiry: r.readVLong(),
+		KeyID:  int32(r.readVLong()),
+		User:   r.readString(),
+		Pool:   r.readString(),
+		ID:     dfs.BlockID(r.readVLong()),
+	}
 	for n := r.readVLong(); n > 0 && !r.failed; n-- {
 		if bit := slices.Index(modeNames[:], r.readText()); bit >= 0 {
-			b.Modes |= 1 << bit
+			block.Modes |= 1 << bit
 		}
 	}
+
 	if len(r.b) == 0 {
 		return
 	}
 	for n := r.readVLong(); n > 0 && !r.failed; n-- {
-		t, _ := dfs.ParseStorageType(r.readText()) // an unknown storage type parses as 0, which matches no volume
-		b.Types = append(b.Types, t)
+		// An unknown storage type parses as 0, which matches no volume.
+		storageType, _ := dfs.ParseStorageType(r.readText())
+		block.Types = append(block.Types, storageType)
 	}
 	for n := r.readVLong(); n > 0 && !r.failed; n-- {
-		b.Storages = append(b.Storages, r.readString())
+		block.Storages = append(block.Storages, r.readString())
 	}
+
 	if len(r.b) > 0 {
 		r.readBytes() // skip the protection level; the DataNode uses its own settings
 	}
 }
 
-func (r *writableReader) readProtobufBlockIdentifier(b *Block) {
-	var m securitypb.BlockTokenIdentifier
-	r.b, r.failed = nil, m.UnmarshalVT(r.b) != nil
-	*b = Block{
-		Expiry: int64(m.GetExpiry()), KeyID: int32(m.GetKeyId()), User: m.GetUser(), Pool: m.GetPool(),
-		ID: dfs.BlockID(m.GetBlockId()), Storages: m.Storages,
+func (r *writableReader) readProtobufBlockIdentifier(block *Block) {
+	var msg securitypb.BlockTokenIdentifier
+	r.failed = msg.UnmarshalVT(r.b) != nil
+	r.b = nil
+
+	*block = Block{
+		Expiry:   int64(msg.GetExpiry()),
+		KeyID:    int32(msg.GetKeyId()),
+		User:     msg.GetUser(),
+		Pool:     msg.GetPool(),
+		ID:       dfs.BlockID(msg.GetBlockId()),
+		Storages: msg.Storages,
 	}
-	for _, mode := range m.Modes {
+	for _, mode := range msg.Modes {
 		if 1 <= mode && mode <= uint32(len(modeNames)) {
-			b.Modes |= 1 << (mode - 1)
+			block.Modes |= 1 << (mode - 1)
 		}
 	}
-	for _, t := range m.StorageTypes {
-		b.Types = append(b.Types, dfs.StorageType(t))
+	for _, storageType := range msg.StorageTypes {
+		block.Types = append(block.Types, dfs.StorageType(storageType))
 	}
 }
 
 // String formats the identifier as in Hadoop's messages. Long names are truncated, because
 // identifiers are untrusted.
 func (b *Block) String() string {
-	return fmt.Sprintf("block_token_identifier (expiryDate=%d, keyId=%d, userId=%.100s, blockPoolId=%.100s, blockId=%d, access modes=[%v])",
+	return fmt.Sprintf("block_token_identifier (expiryDate=%d, keyId=%d, userId=%.100s, "+
+		"blockPoolId=%.100s, blockId=%d, access modes=[%v])",
 		b.Expiry, b.KeyID, b.User, b.Pool, int64(b.ID), b.Modes)
 }

@@ -25,7 +25,10 @@ type Delegation struct {
 
 // Encode returns the encoded identifier.
 func (d *Delegation) Encode() []byte {
-	b := appendText(appendText(appendText([]byte{0}, d.Owner), d.Renewer), d.RealUser)
+	b := []byte{0} // the format's version
+	b = appendText(b, d.Owner)
+	b = appendText(b, d.Renewer)
+	b = appendText(b, d.RealUser)
 	for _, v := range []int64{d.Issued, d.MaxDate, int64(d.Sequence), int64(d.KeyID)} {
 		b = appendVLong(b, v)
 	}
@@ -38,7 +41,8 @@ func ParseDelegationIdentifier(identifier []byte) (*Delegation, error) {
 	if version := r.readVLong(); version != 0 {
 		r.failed = true
 	}
-	d := &Delegation{
+
+	delegation := &Delegation{
 		Owner:    r.readText(),
 		Renewer:  r.readText(),
 		RealUser: r.readText(),
@@ -47,7 +51,7 @@ func ParseDelegationIdentifier(identifier []byte) (*Delegation, error) {
 		Sequence: int32(r.readVLong()),
 		KeyID:    int32(r.readVLong()),
 	}
-	return d, r.checkFullyDecoded("identifier of a delegation token")
+	return delegation, r.checkFullyDecoded("identifier of a delegation token")
 }
 
 // String formats the token as in Hadoop's messages.
@@ -56,6 +60,7 @@ func (d *Delegation) String() string {
 	if end := strings.IndexAny(user, "/@"); end > 0 {
 		user = user[:end]
 	}
-	return fmt.Sprintf("token for %s: %s owner=%s, renewer=%s, realUser=%s, issueDate=%d, maxDate=%d, sequenceNumber=%d, masterKeyId=%d",
+	return fmt.Sprintf("token for %s: %s owner=%s, renewer=%s, realUser=%s, "+
+		"issueDate=%d, maxDate=%d, sequenceNumber=%d, masterKeyId=%d",
 		user, KindDelegation, d.Owner, d.Renewer, d.RealUser, d.Issued, d.MaxDate, d.Sequence, d.KeyID)
 }

@@ -12,11 +12,19 @@ import (
 )
 
 func appendToken(b []byte, t *dfs.Token) []byte {
-	return appendText(appendText(appendText(appendText(b, t.Identifier), t.Password), t.Kind), t.Service)
+	b = appendText(b, t.Identifier)
+	b = appendText(b, t.Password)
+	b = appendText(b, t.Kind)
+	return appendText(b, t.Service)
 }
 
 func (r *writableReader) readToken() dfs.Token {
-	return dfs.Token{Identifier: r.readBytes(), Password: r.readBytes(), Kind: r.readText(), Service: r.readText()}
+	return dfs.Token{
+		Identifier: r.readBytes(),
+		Password:   r.readBytes(),
+		Kind:       r.readText(),
+		Service:    r.readText(),
+	}
 }
 
 // EncodeURLString encodes a token for URLs and WebHDFS responses.
@@ -56,12 +64,15 @@ func ParseTokenFile(file []byte) (tokens []dfs.Token, err error) {
 	if message, ok := bytes.CutPrefix(file, []byte(fileMagic+"\x01")); ok {
 		return parseProtobufTokenFile(message)
 	}
+
 	rest, ok := bytes.CutPrefix(file, []byte(fileMagic+"\x00"))
 	r := writableReader{b: rest, failed: !ok}
 	for n := r.readVLong(); n > 0 && !r.failed; n-- {
 		r.readText() // skip the token's alias
 		tokens = append(tokens, r.readToken())
 	}
+
+	// Skip the secret keys, each of which is an alias and a value.
 	for n := r.readVLong(); n > 0 && !r.failed; n-- {
 		r.readText()
 		r.readBytes()
@@ -74,10 +85,14 @@ func parseProtobufTokenFile(b []byte) (tokens []dfs.Token, err error) {
 	message, n := protowire.ConsumeBytes(b)
 	var file securitypb.TokenFile
 	r := writableReader{failed: n != len(b) || file.UnmarshalVT(message) != nil}
+
 	for _, entry := range file.Entries {
 		if t := entry.Token; t != nil {
 			tokens = append(tokens, dfs.Token{
-				Identifier: t.Identifier, Password: t.Password, Kind: t.GetKind(), Service: t.GetService(),
+				Identifier: t.Identifier,
+				Password:   t.Password,
+				Kind:       t.GetKind(),
+				Service:    t.GetService(),
 			})
 		}
 	}

@@ -24,14 +24,15 @@ func appendVLong(b []byte, v int64) []byte {
 	if -112 <= v && v <= 127 {
 		return append(b, byte(v))
 	}
+
 	first := -112
 	if v < 0 {
 		v, first = ^v, -120
 	}
-	n := (bits.Len64(uint64(v)) + 7) / 8
-	b = append(b, byte(first-n))
-	for n--; n >= 0; n-- {
-		b = append(b, byte(v>>(8*n)))
+	size := (bits.Len64(uint64(v)) + 7) / 8
+	b = append(b, byte(first-size))
+	for i := size - 1; i >= 0; i-- {
+		b = append(b, byte(v>>(8*i)))
 	}
 	return b
 }
@@ -53,6 +54,7 @@ func (r *writableReader) readN(n int64) []byte {
 	if r.failed {
 		return nil
 	}
+
 	taken := r.b[:n:n]
 	r.b = r.b[n:]
 	return taken
@@ -67,11 +69,14 @@ func (r *writableReader) readVLong() (v int64) {
 	if first >= -112 {
 		return first
 	}
-	n, negative := -112-first, first < -120
+
+	// The first byte holds the sign and the number of bytes that follow.
+	negative := first < -120
+	size := -112 - first
 	if negative {
-		n = -120 - first
+		size = -120 - first
 	}
-	for _, b := range r.readN(n) {
+	for _, b := range r.readN(size) {
 		v = v<<8 | int64(b)
 	}
 	if negative {

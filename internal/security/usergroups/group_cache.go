@@ -71,25 +71,28 @@ func (c *GroupCache) Groups(user string) ([]string, error) { return c.Lookup(use
 // Lookup returns a user's groups. If the group source fails or is slow, Lookup returns the last
 // successful result, or an error if there has been none.
 func (c *GroupCache) Lookup(user string, now time.Time) ([]string, error) {
-	e, cached := (*c.entries.Load())[user]
-	if cached && now.Before(e.expiry) {
-		return e.groups, e.err
+	entry, cached := (*c.entries.Load())[user]
+	if cached && now.Before(entry.expiry) {
+		return entry.groups, entry.err
 	}
+
 	timeout := firstLookupTimeout
 	if cached {
 		timeout = refreshTimeout
 	}
+
 	source := c.source.Load()
+	load := func() (any, error) { return c.loadFromSource(source, user, now), nil }
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case result := <-c.flight.DoChan(user, func() (any, error) { return c.loadFromSource(source, user, now), nil }):
-		e = result.Val.(groupCacheEntry)
+	case result := <-c.flight.DoChan(user, load):
+		entry = result.Val.(groupCacheEntry)
 	case <-timer.C:
 		err := fmt.Errorf("namenode: the group lookup for %q timed out after %v", user, timeout)
-		e = c.cacheGroupLookupResult(source, user, groupCacheEntry{err: err}, now.Add(timeout))
+		entry = c.cacheGroupLookupResult(source, user, groupCacheEntry{err: err}, now.Add(timeout))
 	}
-	return e.groups, e.err
+	return entry.groups, entry.err
 }
 
 // loadFromSource looks up a user's groups in the given source and caches the result.
@@ -102,40 +105,45 @@ func (c *GroupCache) loadFromSource(source *GroupSource, user string, now time.T
 
 // cacheGroupLookupResult caches a lookup's result and returns the entry to use. Failures are cached
 // too, so that an unavailable group source is not queried for every request.
-func (c *GroupCache) cacheGroupLookupResult(source *GroupSource, user string, e groupCacheEntry, now time.Time) groupCacheEntry {
+func (c *GroupCache) cacheGroupLookupResult(
+	source *GroupSource, user string, entry groupCacheEntry, now time.Time,
+) groupCacheEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.source.Load() != source {
-		return e // do not cache a lookup that began before a refresh
+		return entry // do not cache a lookup that began before a refresh
 	}
+
 	old, cached := (*c.entries.Load())[user]
 	switch {
-	case e.err == nil && len(e.groups) > 0:
-		e.expiry = now.Add(c.ttl.Groups)
-	case e.err == nil:
-		e.expiry = now.Add(min(c.ttl.NoGroups, c.ttl.Groups))
+	case entry.err == nil && len(entry.groups) > 0:
+		entry.expiry = now.Add(c.ttl.Groups)
+	case entry.err == nil:
+		entry.expiry = now.Add(min(c.ttl.NoGroups, c.ttl.Groups))
 	case cached && old.err == nil && now.Before(old.expiry):
 		return old // keep the result that another lookup has just cached
 	default:
-		if cached && (old.err == nil || len(e.groups) == 0) {
-			e.groups = old.groups
+		// The lookup failed, so fall back on the previous result.
+		if cached && (old.err == nil || len(entry.groups) == 0) {
+			entry.groups = old.groups
 		}
 		if cached && old.err == nil {
-			e.err = nil
+			entry.err = nil
 		}
-		e.expiry = now.Add(failureBackoff)
+		entry.expiry = now.Add(failureBackoff)
 	}
-	c.storeEntryLocked(user, e)
-	return e
+
+	c.storeEntryLocked(user, entry)
+	return entry
 }
 
-func (c *GroupCache) storeEntryLocked(user string, e groupCacheEntry) {
+func (c *GroupCache) storeEntryLocked(user string, entry groupCacheEntry) {
 	old := *c.entries.Load()
 	next := map[string]groupCacheEntry{}
 	if len(old) < maxCachedUsers {
 		next = maps.Clone(old)
 	}
-	next[user] = e
+	next[user] = entry
 	c.entries.Store(&next)
 }
 

@@ -24,8 +24,8 @@ type StaticGroups struct {
 
 // Groups returns a user's groups from the static table, or from s.Next if the user is not listed.
 func (s StaticGroups) Groups(user string) ([]string, error) {
-	if g, ok := s.Table[user]; ok {
-		return g, nil
+	if groups, ok := s.Table[user]; ok {
+		return groups, nil
 	}
 	if s.Next == nil {
 		return nil, nil
@@ -42,19 +42,21 @@ func ParseStaticGroups(spec string) (map[string][]string, error) {
 		if part == "" {
 			continue
 		}
+
 		name, list, _ := strings.Cut(part, "=")
 		name = strings.TrimSpace(name)
 		if name == "" || strings.Contains(list, "=") {
 			return nil, fmt.Errorf("namenode: group mapping %q: want user=group,group", part)
 		}
-		if _, twice := table[name]; twice {
+		if _, repeated := table[name]; repeated {
 			return nil, fmt.Errorf("namenode: group mapping lists user %q twice", name)
 		}
+
 		groups := []string{}
-		for _, g := range strings.Split(list, ",") {
-			g = strings.TrimSpace(g)
-			if g != "" {
-				groups = append(groups, g)
+		for _, group := range strings.Split(list, ",") {
+			group = strings.TrimSpace(group)
+			if group != "" {
+				groups = append(groups, group)
 			}
 		}
 		table[name] = groups

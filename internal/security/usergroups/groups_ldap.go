@@ -32,8 +32,9 @@ type LDAPConfig struct {
 	PosixUIDAttr, PosixGIDAttr              string
 	HierarchyLevels                         int // how many levels of parent groups to add
 
-	Attempts, AttemptsBeforeFailover           int
-	ConnectTimeout, ReadTimeout, SearchTimeout time.Duration // time limits for LDAP operations; zero means none
+	Attempts, AttemptsBeforeFailover int
+	// The time limits for LDAP operations. Zero means none.
+	ConnectTimeout, ReadTimeout, SearchTimeout time.Duration
 
 	ConvertName func(string) string // converts each group name; may be nil
 }
@@ -59,29 +60,33 @@ func NewLDAPGroups(cfg LDAPConfig) (*LDAPGroups, error) {
 	if len(cfg.BindUsers) == 0 {
 		cfg.BindUsers = []BindUser{{}}
 	}
+
 	l := &LDAPGroups{cfg: cfg}
 	for text := range strings.FieldsSeq(strings.Join(cfg.URLs, " ")) {
-		u, err := url.Parse(text)
-		if err != nil || u.Hostname() == "" || u.Scheme != "ldap" && u.Scheme != "ldaps" {
+		server, err := url.Parse(text)
+		if err != nil || server.Hostname() == "" || (server.Scheme != "ldap" && server.Scheme != "ldaps") {
 			return nil, fmt.Errorf("url is %q: want ldap://HOST[:PORT] or ldaps://HOST[:PORT]", text)
 		}
 		if cfg.SSL {
-			u.Scheme = "ldaps"
+			server.Scheme = "ldaps"
 		}
-		l.servers = append(l.servers, u)
+		l.servers = append(l.servers, server)
 	}
 	if len(l.servers) == 0 {
 		return nil, errors.New("url is not set: want ldap://HOST[:PORT] or ldaps://HOST[:PORT]")
 	}
+
 	_, err := ldap.CompileFilter(cfg.UserFilter)
 	if err != nil {
 		return nil, fmt.Errorf("search.filter.user is %q: %w", cfg.UserFilter, err)
 	}
-	sent := cfg.GroupFilter
-	if len(cfg.GroupFilterArgs) == 0 { // it becomes part of a conjunction, so it may have several terms
-		sent = "(&" + sent + ")"
+
+	groupFilter := cfg.GroupFilter
+	if len(cfg.GroupFilterArgs) == 0 {
+		// The filter becomes part of a conjunction, so it may have several terms.
+		groupFilter = "(&" + groupFilter + ")"
 	}
-	_, err = ldap.CompileFilter(sent)
+	_, err = ldap.CompileFilter(groupFilter)
 	if err != nil {
 		return nil, fmt.Errorf("search.filter.group is %q: %w", cfg.GroupFilter, err)
 	}
@@ -117,6 +122,8 @@ func (l *LDAPGroups) Groups(user string) ([]string, error) {
 	attempts := max(l.cfg.Attempts, perServer*(len(l.servers)-1)+1)
 	firstServer := int(l.server.Load())
 	firstBindUser := int(l.bindUser.Load())
+
+	// Failures advance to the next server, and rejected credentials to the next bind user.
 	var failed, rejected int
 	for {
 		server := (firstServer + failed/perServer) % len(l.servers)
@@ -127,6 +134,7 @@ func (l *LDAPGroups) Groups(user string) ([]string, error) {
 			l.bindUser.Store(int32(bindUser))
 			return groups, nil
 		}
+
 		if ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) {
 			rejected++
 		} else {
@@ -147,6 +155,7 @@ func (l *LDAPGroups) queryServer(server *url.URL, bindAs BindUser, user string) 
 		return nil, err
 	}
 	defer conn.Close()
+
 	conn.SetTimeout(l.cfg.ReadTimeout)
 	if bindAs.Password != "" {
 		err = conn.Bind(bindAs.DN, bindAs.Password)
@@ -154,8 +163,9 @@ func (l *LDAPGroups) queryServer(server *url.URL, bindAs BindUser, user string) 
 			return nil, fmt.Errorf("bind as %q: %w", bindAs.DN, err)
 		}
 	}
-	s := ldapSession{LDAPConfig: &l.cfg, conn: conn, root: strings.TrimPrefix(server.Path, "/")}
-	groups, err := s.findUserGroups(user)
+
+	session := ldapSession{LDAPConfig: &l.cfg, conn: conn, root: strings.TrimPrefix(server.Path, "/")}
+	groups, err := session.findUserGroups(user)
 	if l.cfg.ConvertName != nil {
 		for i, name := range groups {
 			groups[i] = l.cfg.ConvertName(name)
@@ -197,10 +207,13 @@ func (s *ldapSession) findUserGroups(name string) ([]string, error) {
 	if err != nil || len(users) == 0 {
 		return nil, err
 	}
+
+	// The user's memberOf attribute saves a second search, unless parent groups are needed.
 	groups := s.groupsFromMemberOfAttr(users[0])
 	if len(groups) > 0 && s.HierarchyLevels <= 0 {
 		return groups, nil
 	}
+
 	filter, err := s.directGroupsFilter(users[0])
 	if err != nil {
 		return nil, err
@@ -225,8 +238,8 @@ func (s *ldapSession) groupsFromMemberOfAttr(user *ldap.Entry) []string {
 	return groups
 }
 
-// usesPosixSchema reports whether the LDAP search filters use posixAccount and posixGroup (RFC
-// 2307).
+// usesPosixSchema reports whether the LDAP search filters use posixAccount and posixGroup
+// (RFC 2307).
 func (s *ldapSession) usesPosixSchema() bool {
 	return strings.Contains(s.UserFilter, "posixAccount") &&
 		strings.Contains(s.GroupFilter, "posixGroup")
@@ -245,6 +258,7 @@ func (s *ldapSession) directGroupsFilter(user *ldap.Entry) (string, error) {
 		filter = fmt.Sprintf("(&%s(|(%s={0})(%s={1})))", s.GroupFilter, s.PosixGIDAttr, s.MemberAttr)
 		attributes = []string{s.PosixGIDAttr, s.PosixUIDAttr}
 	}
+
 	var values []string
 	for _, attribute := range attributes {
 		value := user.GetEqualFoldAttributeValue(attribute)
@@ -268,6 +282,7 @@ func (s *ldapSession) searchGroups(filter string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		var members strings.Builder
 		for _, entry := range entries {
 			name := entry.GetEqualFoldAttributeValue(s.GroupNameAttr)
@@ -280,6 +295,8 @@ func (s *ldapSession) searchGroups(filter string) ([]string, error) {
 				fmt.Fprintf(&members, "(%s=%s)", s.MemberAttr, ldap.EscapeFilter(entry.DN))
 			}
 		}
+
+		// The next level consists of the groups that have one of the new groups as a member.
 		if level >= s.HierarchyLevels || s.usesPosixSchema() || members.Len() == 0 {
 			return groups, nil
 		}

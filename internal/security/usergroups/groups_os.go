@@ -30,12 +30,14 @@ func (o OSGroups) Groups(name string) ([]string, error) {
 	if command == "" {
 		return LocalFileGroups{}.Groups(name)
 	}
+
 	ctx := context.Background()
 	if o.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, o.Timeout)
 		defer cancel()
 	}
+
 	// Parse the default output of id, because "id -Gn" is ambiguous for names with spaces.
 	cmd := exec.CommandContext(ctx, command, "--", name)
 	cmd.Env = append(cmd.Environ(), "LC_ALL=C")
@@ -46,6 +48,7 @@ func (o OSGroups) Groups(name string) ([]string, error) {
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("%s %q timed out after %v", command, name, o.Timeout)
 	}
+
 	// Ignore the exit status: some versions of id fail merely because a group has no name.
 	fields := idOutput.FindStringSubmatch(string(out))
 	switch {
@@ -59,6 +62,7 @@ func (o OSGroups) Groups(name string) ([]string, error) {
 		// "0" does not get root's.
 		return nil, nil
 	}
+
 	var groups []string
 	for _, entry := range idEntry.FindAllStringSubmatch(fields[2]+","+fields[3], -1) {
 		groups = appendUniqueNames(groups, parseNameFromIDCommand(entry[1]))
@@ -108,30 +112,33 @@ type LocalFileGroups struct{}
 
 // Groups returns the groups of a local user.
 func (LocalFileGroups) Groups(name string) ([]string, error) {
-	u, err := user.Lookup(name)
+	account, err := user.Lookup(name)
 	if err != nil {
 		// A container may have no user database at all.
-		if _, unknown := err.(user.UnknownUserError); unknown || isUnknownWindowsAccount(err) || errors.Is(err, fs.ErrNotExist) {
+		_, unknown := err.(user.UnknownUserError)
+		if unknown || isUnknownWindowsAccount(err) || errors.Is(err, fs.ErrNotExist) {
 			return nil, nil
 		}
 		return nil, fmt.Errorf("namenode: user %q: %w", name, err)
 	}
-	ids, err := u.GroupIds()
+
+	ids, err := account.GroupIds()
 	if err != nil {
 		return nil, fmt.Errorf("namenode: groups of %q: %w", name, err)
 	}
 	// Put the primary group first, whatever the database's order.
-	if i := slices.Index(ids, u.Gid); i > 0 {
-		ids = slices.Concat([]string{u.Gid}, ids[:i], ids[i+1:])
+	if i := slices.Index(ids, account.Gid); i > 0 {
+		ids = slices.Concat([]string{account.Gid}, ids[:i], ids[i+1:])
 	}
+
 	names := make([]string, 0, len(ids))
 	for _, id := range ids {
-		g, err := user.LookupGroupId(id)
+		group, err := user.LookupGroupId(id)
 		if err != nil {
 			names = append(names, id) // use the number of a group that has no name
 			continue
 		}
-		names = append(names, g.Name)
+		names = append(names, group.Name)
 	}
 	return names, nil
 }
