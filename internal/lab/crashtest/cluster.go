@@ -35,8 +35,8 @@ type cluster struct {
 }
 
 // newCluster configures a cluster in dir, but starts no server. The caller must close it.
-func newCluster(dir, user string, o *options) (_ *cluster, err error) {
-	c := &cluster{user: user, scheme: o.scheme}
+func newCluster(dir, user string, opts *options) (_ *cluster, err error) {
+	c := &cluster{user: user, scheme: opts.scheme}
 	if c.proxy, err = process.StartProxy(); err != nil {
 		return nil, err
 	}
@@ -45,8 +45,12 @@ func newCluster(dir, user string, o *options) (_ *cluster, err error) {
 			c.proxy.Close()
 		}
 	}()
+
 	c.Cluster, err = process.NewCluster(process.ClusterConfig{
-		Dir: dir, NameNodes: o.nameNodes, DataNodes: o.dataNodes, Proxy: c.proxy,
+		Dir:       dir,
+		NameNodes: opts.nameNodes,
+		DataNodes: opts.dataNodes,
+		Proxy:     c.proxy,
 		Settings: append(process.FastTimingSettings(),
 			"dfs.block.scanner.volume.bytes.per.second=1g",
 			"dfs.datanode.scan.period.hours=3s",
@@ -61,6 +65,7 @@ func newCluster(dir, user string, o *options) (_ *cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, s := range c.NameNodes {
 		c.nameNodes = append(c.nameNodes, &server{Server: s})
 	}
@@ -69,20 +74,25 @@ func newCluster(dir, user string, o *options) (_ *cluster, err error) {
 		s.Settings = append(s.Settings, "dfs.datanode.data.dir="+c.assignDisks(dn))
 		c.dataNodes = append(c.dataNodes, dn)
 	}
-	c.admin, err = client.Open(client.Config{NameNodes: c.NameNodeAddrs(), User: user, RetryTimeout: recoveryTimeout})
+
+	c.admin, err = client.Open(client.Config{
+		NameNodes:    c.NameNodeAddrs(),
+		User:         user,
+		RetryTimeout: recoveryTimeout,
+	})
 	return c, err
 }
 
 // assignDisks configures a DataNode with two plain disks or a RAID-5 array of three, and returns
 // its value of dfs.datanode.data.dir.
-func (c *cluster) assignDisks(s *server) string {
-	disk := func(name string) string { return filepath.Join(s.Dir, name) }
-	s.disks = []string{disk("disk1"), disk("disk2")}
+func (c *cluster) assignDisks(dn *server) string {
+	disk := func(name string) string { return filepath.Join(dn.Dir, name) }
+	dn.disks = []string{disk("disk1"), disk("disk2")}
 	if !c.scheme.usesRAIDArrays() {
-		return dnconfig.FormatDataDirValue(s.disks)
+		return dnconfig.FormatDataDirValue(dn.disks)
 	}
-	s.disks = append(s.disks, disk("disk3"))
-	return dnconfig.FormatDataDirValue([]string{"raid5:" + strings.Join(s.disks, ",")})
+	dn.disks = append(dn.disks, disk("disk3"))
+	return dnconfig.FormatDataDirValue([]string{"raid5:" + strings.Join(dn.disks, ",")})
 }
 
 // start starts all servers and waits until the cluster is healthy.
@@ -103,6 +113,7 @@ func (c *cluster) clientConfig(i int) client.Config {
 		cfg.Read.Attempts = 1
 		return cfg
 	}
+
 	// Use short timeouts, so that a long-lasting fault makes clients fail over.
 	cfg.Dial = c.proxy.Dialer(clientHost)
 	cfg.DialTimeout = 2 * time.Second

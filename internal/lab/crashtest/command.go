@@ -65,63 +65,68 @@ type options struct {
 }
 
 // Run implements the "fs crashtest" command and returns its exit code.
-func Run(ctx context.Context, e *cli.Env, args []string) int {
-	o, code, done := parseFlags(e, args)
+func Run(ctx context.Context, env *cli.Env, args []string) int {
+	opts, code, done := parseFlags(env, args)
 	if done {
 		return code
 	}
+
 	fail := func(err error, code int) int {
-		fmt.Fprintln(e.Stderr, "fs crashtest:", err)
+		fmt.Fprintln(env.Stderr, "fs crashtest:", err)
 		return code
 	}
 	if runtime.GOOS == "windows" {
 		return fail(errors.New("Windows can't pause processes or remove their disks; use WSL"),
 			cli.ExitFailed)
 	}
+
 	// Check that the HTML report can be written before spending time on the test.
-	timeline, err := os.OpenFile(o.out, os.O_WRONLY|os.O_CREATE, 0o644)
+	timeline, err := os.OpenFile(opts.out, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err == nil {
 		err = timeline.Close()
 	}
 	if err != nil {
 		return fail(fmt.Errorf("--out: %w", err), cli.ExitUsage)
 	}
-	dir, err := process.MakeClusterDir(o.keep, "redoubt-crashtest-")
+
+	dir, err := process.MakeClusterDir(opts.keep, "redoubt-crashtest-")
 	if err != nil {
 		return fail(err, cli.ExitUsage)
 	}
 
-	fmt.Fprintln(e.Stdout, o.describe())
-	if o.exceedsTolerance() {
-		fmt.Fprintln(e.Stdout, exceedsToleranceNote)
+	fmt.Fprintln(env.Stdout, opts.describe())
+	if opts.exceedsTolerance() {
+		fmt.Fprintln(env.Stdout, exceedsToleranceNote)
 	}
-	progress := startProgress(e.Stderr, o.duration)
-	h, err := runTest(ctx, o, dir, e.User, progress)
+
+	progress := startProgress(env.Stderr, opts.duration)
+	hist, err := runTest(ctx, opts, dir, env.User, progress)
 	progress.close()
-	if h != nil {
-		h.printSummary(e.Stdout, err == nil)
-		if writeErr := writeTimeline(o, h, err == nil); writeErr != nil {
+	if hist != nil {
+		hist.printSummary(env.Stdout, err == nil)
+		if writeErr := writeTimeline(opts, hist, err == nil); writeErr != nil {
 			err = errors.Join(err, writeErr)
 		} else {
-			fmt.Fprintf(e.Stdout, "\nTimeline: %s\n", o.out)
+			fmt.Fprintf(env.Stdout, "\nTimeline: %s\n", opts.out)
 		}
 	}
 
 	switch {
-	case ctx.Err() != nil && (h == nil || h.passed()):
+	case ctx.Err() != nil && (hist == nil || hist.passed()):
 		code = cli.ExitInterrupted
 	case err != nil:
 		code = fail(err, cli.ExitFailed)
-	case !h.passed():
+	case !hist.passed():
 		code = cli.ExitFailed
 	}
-	if code == cli.ExitFailed || o.keep != "" {
-		fmt.Fprintf(e.Stdout, "Data and logs: %s\n", dir)
+
+	if code == cli.ExitFailed || opts.keep != "" {
+		fmt.Fprintf(env.Stdout, "Data and logs: %s\n", dir)
 	} else if err := os.RemoveAll(dir); err != nil {
 		return fail(err, cli.ExitFailed)
 	}
 	if code == cli.ExitFailed {
-		fmt.Fprintf(e.Stdout, "To repeat the run: %s\n", o.commandToReproduce())
+		fmt.Fprintf(env.Stdout, "To repeat the run: %s\n", opts.commandToReproduce())
 	}
 	return code
 }
@@ -129,37 +134,42 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 const exceedsToleranceNote = "These faults exceed what the scheme tolerates, so expect a loss."
 
 // parseFlags parses and validates the arguments. If done is true, the command must exit with code.
-func parseFlags(e *cli.Env, args []string) (o *options, code int, done bool) {
-	o = &options{}
+func parseFlags(env *cli.Env, args []string) (opts *options, code int, done bool) {
+	opts = &options{}
 	flags := pflag.NewFlagSet("fs crashtest", pflag.ContinueOnError)
-	flags.SetOutput(e.Stderr)
+	flags.SetOutput(env.Stderr)
 	flags.SortFlags = false
-	flags.DurationVar(&o.duration, "duration", time.Minute,
+
+	flags.DurationVar(&opts.duration, "duration", time.Minute,
 		"begin no new round of faults after this `TIME`")
-	flags.Uint64Var(&o.seed, "seed", 0, "`NUMBER` that selects faults and operations (default: random)")
+	flags.Uint64Var(&opts.seed, "seed", 0, "`NUMBER` that selects faults and operations (default: random)")
 	schemeName := flags.String("scheme", string(result.Three), "redundancy `SCHEME`")
-	flags.IntVar(&o.nameNodes, "namenodes", 1, "`NUMBER` of NameNodes: 1, 3 or 5")
-	flags.IntVar(&o.dataNodes, "datanodes", 0,
+	flags.IntVar(&opts.nameNodes, "namenodes", 1, "`NUMBER` of NameNodes: 1, 3 or 5")
+	flags.IntVar(&opts.dataNodes, "datanodes", 0,
 		"`NUMBER` of DataNodes (default: enough for the scheme and its repair)")
 	kinds := flags.StringSlice("faults", nil,
 		"comma-separated `FAULTS` to inject (default: all that the scheme tolerates)")
-	flags.IntVar(&o.failures, "failures", 0,
+	flags.IntVar(&opts.failures, "failures", 0,
 		"`NUMBER` of DataNodes that fail in each round (default: up to what the scheme tolerates)")
-	flags.StringVar(&o.out, "out", "crashtest.html", "write the timeline to `FILE`")
-	flags.StringVar(&o.keep, "keep", "",
+	flags.StringVar(&opts.out, "out", "crashtest.html", "write the timeline to `FILE`")
+	flags.StringVar(&opts.keep, "keep", "",
 		"keep the cluster in `DIR`, which must be empty or missing (default: a temporary directory)")
-	flags.Usage = func() { fmt.Fprintf(e.Stdout, usage+"%s", describeSchemes(), flags.FlagUsagesWrapped(80)) }
-	if code, done := e.ParseFlags(flags, args); done {
+	flags.Usage = func() {
+		fmt.Fprintf(env.Stdout, usage+"%s", describeSchemes(), flags.FlagUsagesWrapped(80))
+	}
+
+	if code, done := env.ParseFlags(flags, args); done {
 		return nil, code, true
 	}
+
 	if !flags.Changed("seed") {
-		o.seed = rand.Uint64N(1_000_000)
+		opts.seed = rand.Uint64N(1_000_000)
 	}
-	if err := o.resolveSchemeAndFaults(*schemeName, *kinds); err != nil {
-		fmt.Fprintln(e.Stderr, "fs crashtest:", err)
+	if err := opts.resolveSchemeAndFaults(*schemeName, *kinds); err != nil {
+		fmt.Fprintln(env.Stderr, "fs crashtest:", err)
 		return nil, cli.ExitUsage, true
 	}
-	return o, 0, false
+	return opts, 0, false
 }
 
 // resolveSchemeAndFaults parses the names of the redundancy scheme and the fault kinds, fills in
@@ -168,19 +178,23 @@ func (o *options) resolveSchemeAndFaults(schemeName string, faultNames []string)
 	if o.scheme, err = parseScheme(schemeName); err != nil {
 		return err
 	}
+
 	for _, name := range faultNames {
 		if !slices.Contains(faultKinds, faultKind(name)) {
 			return fmt.Errorf("unknown fault %q: want %s", name, joinNames(faultKinds, ", "))
 		}
 	}
 	for _, kind := range faultKinds {
-		if slices.Contains(faultNames, string(kind)) || len(faultNames) == 0 && o.scheme.tolerates(kind, 1) {
+		isDefault := len(faultNames) == 0 && o.scheme.tolerates(kind, 1)
+		if isDefault || slices.Contains(faultNames, string(kind)) {
 			o.kinds = append(o.kinds, kind)
 		}
 	}
+
 	if o.dataNodes == 0 {
 		o.dataNodes = o.scheme.defaultDataNodes()
 	}
+
 	switch {
 	case o.duration <= 0:
 		return fmt.Errorf("--duration %v: want a positive time, such as 2m", o.duration)

@@ -35,37 +35,40 @@ type corruptRange struct {
 }
 
 // corruptDisk inverts bytes in some files on one disk of a running DataNode.
-func (c *cluster) corruptDisk(s *server, rng *rand.Rand) (activeFault, error) {
-	disk := s.disks[rng.IntN(len(s.disks))]
+func (c *cluster) corruptDisk(dn *server, rng *rand.Rand) (activeFault, error) {
+	disk := dn.disks[rng.IntN(len(dn.disks))]
 	pattern := replicaPattern
 	if c.scheme.usesRAIDArrays() {
 		pattern = arrayDataPattern
 	}
+
 	ranges, err := corruptFiles(disk, pattern, rng)
 	description := fmt.Sprintf("%s corrupt on %s",
 		formatCount(len(ranges), "file"), filepath.Base(disk))
 	if !c.scheme.usesRAIDArrays() {
-		s.corrupt = ranges // remembered to check later that they were repaired
+		dn.corrupt = ranges // remembered to check later that they were repaired
 		return activeFault{description, func(context.Context) error { return nil }}, err
 	}
-	return activeFault{description, func(ctx context.Context) error {
-		admin := c.newRAIDAdminClient(s)
+
+	verifyArray := func(ctx context.Context) error {
+		admin := c.newRAIDAdminClient(dn)
 		defer admin.Close()
 		if _, err := admin.ArrayVerify(ctx, &control.ArrayVerifyRequest{}); err != nil {
-			return clusterFailure{fmt.Errorf("%s can't verify its array: %w", s.Name, err)}
+			return clusterFailure{fmt.Errorf("%s can't verify its array: %w", dn.Name, err)}
 		}
 		return nil
-	}}, err
+	}
+	return activeFault{description, verifyArray}, err
 }
 
 // corruptFiles corrupts up to maxCorruptFiles of the files on disk that match pattern.
 func corruptFiles(disk string, pattern *regexp.Regexp, rng *rand.Rand) ([]corruptRange, error) {
 	var paths []string
-	err := fs.WalkDir(os.DirFS(disk), ".", func(path string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(disk), ".", func(path string, entry fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // the DataNode has just removed this file or directory
 		}
-		if err == nil && !d.IsDir() && pattern.MatchString(path) {
+		if err == nil && !entry.IsDir() && pattern.MatchString(path) {
 			paths = append(paths, filepath.Join(disk, path))
 		}
 		return err
@@ -73,16 +76,17 @@ func corruptFiles(disk string, pattern *regexp.Regexp, rng *rand.Rand) ([]corrup
 	if err != nil {
 		return nil, err
 	}
+
 	var ranges []corruptRange
 	for _, i := range rng.Perm(len(paths)) {
-		r, err := invertBytes(paths[i], rng)
+		inverted, err := invertBytes(paths[i], rng)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		ranges = append(ranges, r)
+		ranges = append(ranges, inverted)
 		if len(ranges) == maxCorruptFiles {
 			break
 		}
@@ -92,25 +96,27 @@ func corruptFiles(disk string, pattern *regexp.Regexp, rng *rand.Rand) ([]corrup
 
 // invertBytes inverts a random range of a file. It returns io.EOF if the file is too short.
 func invertBytes(path string, rng *rand.Rand) (corruptRange, error) {
-	r := corruptRange{path: path, data: make([]byte, corruptBytes)}
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	inverted := corruptRange{path: path, data: make([]byte, corruptBytes)}
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return r, err
+		return inverted, err
 	}
-	defer f.Close()
-	info, err := f.Stat()
+	defer file.Close()
+	info, err := file.Stat()
 	if err != nil {
-		return r, err
+		return inverted, err
 	}
-	r.offset = rng.Int64N(max(0, info.Size()-corruptBytes) + 1)
-	if _, err := f.ReadAt(r.data, r.offset); err != nil {
-		return r, err
+
+	inverted.offset = rng.Int64N(max(0, info.Size()-corruptBytes) + 1)
+	if _, err := file.ReadAt(inverted.data, inverted.offset); err != nil {
+		return inverted, err
 	}
-	for i := range r.data {
-		r.data[i] = ^r.data[i]
+
+	for i := range inverted.data {
+		inverted.data[i] = ^inverted.data[i]
 	}
-	_, err = f.WriteAt(r.data, r.offset)
-	return r, err
+	_, err = file.WriteAt(inverted.data, inverted.offset)
+	return inverted, err
 }
 
 // isRepaired reports whether the corrupted bytes are gone, because their file was removed or
@@ -124,7 +130,7 @@ func (r corruptRange) isRepaired() bool {
 }
 
 // checkCorruptionRepaired returns an error if a replica that was corrupted is still on its disk.
-// The NameNode's metrics can't show this, because it may not know about the corruption yet.
+// The metrics can't show this, because the NameNode may not know about the corruption yet.
 func (s *server) checkCorruptionRepaired() error {
 	i := slices.IndexFunc(s.corrupt, func(r corruptRange) bool { return !r.isRepaired() })
 	if i >= 0 {

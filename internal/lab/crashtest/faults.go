@@ -19,32 +19,33 @@ type activeFault struct {
 	end func(context.Context) error
 }
 
-// injectFault starts the fault f on the server s.
-func (c *cluster) injectFault(f fault, s *server) (activeFault, error) {
-	rng := rand.New(rand.NewPCG(f.seed, 0))
-	restart := func(context.Context) error { return s.Start("run") }
-	switch f.kind {
+// injectFault starts the planned fault on victim.
+func (c *cluster) injectFault(planned fault, victim *server) (activeFault, error) {
+	rng := rand.New(rand.NewPCG(planned.seed, 0))
+	restart := func(context.Context) error { return victim.Start("run") }
+
+	switch planned.kind {
 	case kill:
-		s.Kill()
+		victim.Kill()
 		return activeFault{"kill -9", restart}, nil
 	case pause:
-		return activeFault{"SIGSTOP", func(context.Context) error { return s.Resume() }}, s.Pause()
+		return activeFault{"SIGSTOP", func(context.Context) error { return victim.Resume() }}, victim.Pause()
 	case partition:
-		return c.partition(s, rng), nil
+		return c.partition(victim, rng), nil
 	case corruption:
-		return c.corruptDisk(s, rng)
+		return c.corruptDisk(victim, rng)
 	case diskLoss:
-		return c.removeDisk(s, s.disks[rng.IntN(len(s.disks))])
+		return c.removeDisk(victim, victim.disks[rng.IntN(len(victim.disks))])
 	case nodeLoss:
-		s.Kill()
-		return activeFault{"lost with all disks", restart}, os.RemoveAll(s.Dir)
+		victim.Kill()
+		return activeFault{"lost with all disks", restart}, os.RemoveAll(victim.Dir)
 	}
-	return activeFault{}, fmt.Errorf("unknown fault %q", f.kind)
+	return activeFault{}, fmt.Errorf("unknown fault %q", planned.kind)
 }
 
-// partition starts a random network partition. It cuts s off from all hosts (in one or both
+// partition starts a random network partition. It cuts victim off from all hosts (in one or both
 // directions), from the DataNodes, or from the NameNodes.
-func (c *cluster) partition(s *server, rng *rand.Rand) activeFault {
+func (c *cluster) partition(victim *server, rng *rand.Rand) activeFault {
 	everyone := append(serverNames(c.Servers()), clientHost)
 	shapes := []struct {
 		description string
@@ -57,19 +58,23 @@ func (c *cluster) partition(s *server, rng *rand.Rand) activeFault {
 		{"cut off from DataNodes", serverNames(c.DataNodes), true, true},
 		{"cut off from NameNodes", serverNames(c.NameNodes), true, true},
 	}
-	if slices.Equal(c.nameNodes, []*server{s}) {
+
+	// The last shape would cut no link if the victim is the only NameNode.
+	if slices.Equal(c.nameNodes, []*server{victim}) {
 		shapes = shapes[:len(shapes)-1]
 	}
 	shape := shapes[rng.IntN(len(shapes))]
+
 	var links []process.Link
 	for _, peer := range shape.peers {
-		if shape.in && peer != s.Name {
-			links = append(links, process.Link{From: peer, To: s.Name})
+		if shape.in && peer != victim.Name {
+			links = append(links, process.Link{From: peer, To: victim.Name})
 		}
-		if shape.out && peer != s.Name {
-			links = append(links, process.Link{From: s.Name, To: peer})
+		if shape.out && peer != victim.Name {
+			links = append(links, process.Link{From: victim.Name, To: peer})
 		}
 	}
+
 	restore := c.proxy.Cut(links...)
 	return activeFault{shape.description, func(context.Context) error {
 		restore()
@@ -86,23 +91,25 @@ func serverNames(servers []*process.Server) (names []string) {
 
 // removeDisk takes a disk away from a running DataNode. Ending the returned fault installs an empty
 // replacement disk.
-func (c *cluster) removeDisk(s *server, disk string) (activeFault, error) {
+func (c *cluster) removeDisk(dn *server, disk string) (activeFault, error) {
 	removed := disk + ".removed"
 	replace := func(ctx context.Context) error {
 		if c.scheme.usesRAIDArrays() {
-			admin := c.newRAIDAdminClient(s)
+			admin := c.newRAIDAdminClient(dn)
 			defer admin.Close()
 			_, err := admin.ArrayReplace(ctx, &control.ArrayReplaceRequest{Old: disk, New: disk})
 			if err != nil {
-				return clusterFailure{fmt.Errorf("%s can't replace its disk: %w", s.Name, err)}
+				return clusterFailure{fmt.Errorf("%s can't replace its disk: %w", dn.Name, err)}
 			}
 			return os.RemoveAll(removed)
 		}
-		s.Kill()
+
+		dn.Kill()
 		if err := os.RemoveAll(removed); err != nil {
 			return err
 		}
-		return s.Start("run")
+		return dn.Start("run")
 	}
+
 	return activeFault{filepath.Base(disk) + " lost", replace}, os.Rename(disk, removed)
 }

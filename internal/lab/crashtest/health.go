@@ -63,14 +63,15 @@ func (c *cluster) checkRedundancy(ctx context.Context) error {
 	if err := c.checkDataNodesReported(ctx); err != nil {
 		return err
 	}
-	for _, s := range c.dataNodes {
-		if err := s.checkCorruptionRepaired(); err != nil {
+	for _, dn := range c.dataNodes {
+		if err := dn.checkCorruptionRepaired(); err != nil {
 			return err
 		}
-		if err := c.checkRAIDArrayHealthy(ctx, s); err != nil {
+		if err := c.checkRAIDArrayHealthy(ctx, dn); err != nil {
 			return err
 		}
 	}
+
 	_, metrics, err := c.FindActiveNameNode(ctx)
 	if err != nil {
 		return err
@@ -84,18 +85,19 @@ func (c *cluster) checkRedundancy(ctx context.Context) error {
 }
 
 // checkRAIDArrayHealthy returns an error if the DataNode has a RAID-5 array that needs repair.
-func (c *cluster) checkRAIDArrayHealthy(ctx context.Context, s *server) error {
+func (c *cluster) checkRAIDArrayHealthy(ctx context.Context, dn *server) error {
 	if !c.scheme.usesRAIDArrays() {
 		return nil
 	}
-	admin := c.newRAIDAdminClient(s)
+
+	admin := c.newRAIDAdminClient(dn)
 	defer admin.Close()
 	status, err := admin.ArrayStatus(ctx, &control.ArrayStatusRequest{})
 	if err != nil {
 		return err
 	}
 	if len(status.Arrays) != 1 || !status.Arrays[0].IsHealthy() {
-		return fmt.Errorf("the RAID-5 array of %s is not healthy", s.Name)
+		return fmt.Errorf("the RAID-5 array of %s is not healthy", dn.Name)
 	}
 	return nil
 }

@@ -75,16 +75,19 @@ var numberPattern = regexp.MustCompile(`[\w-]*\d[\w-]*`)
 func (h *history) recordOp(_ workload.Op, result workload.Result) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	now := h.now()
 	second := int(now.Seconds())
 	for len(h.seconds) <= second {
 		h.seconds = append(h.seconds, opCounts{})
 	}
+
 	switch result.Outcome {
 	case workload.OK:
 		h.seconds[second].acked++
 	case workload.Unavailable:
 		h.seconds[second].failed++
+
 		text := fmt.Sprint(result.Err)
 		pattern := numberPattern.ReplaceAllString(text, "#")
 		i := slices.IndexFunc(h.errors, func(e *opError) bool { return e.pattern == pattern })

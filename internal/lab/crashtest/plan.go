@@ -45,9 +45,10 @@ const (
 // always produce the same faults.
 type faultPlanner struct {
 	*options
-	rng         *rand.Rand
-	rounds      int         // rounds planned so far
-	unusedKinds []faultKind // each round takes its first fault from here, so that every kind occurs early
+	rng    *rand.Rand
+	rounds int // rounds planned so far
+	// Each round takes its first fault from unusedKinds, so that every kind occurs early.
+	unusedKinds []faultKind
 }
 
 func newFaultPlanner(o *options) *faultPlanner {
@@ -66,32 +67,35 @@ func (p *faultPlanner) planRound() []fault {
 	p.unusedKinds = p.unusedKinds[1:]
 
 	var faults []fault
-	n := p.failures
-	if n == 0 {
-		n = 1 + p.rng.IntN(max(1, p.scheme.Spare))
+	numVictims := p.failures
+	if numVictims == 0 {
+		numVictims = 1 + p.rng.IntN(max(1, p.scheme.Spare))
 	}
-	for _, victim := range p.rng.Perm(p.dataNodes)[:n] {
+	for _, victim := range p.rng.Perm(p.dataNodes)[:numVictims] {
 		faults = append(faults, p.planFault(kind, victim))
 		kind = p.kinds[p.rng.IntN(len(p.kinds))]
 	}
 
+	// NameNodes get only the faults that destroy no data.
 	transient := slices.DeleteFunc(slices.Clone(p.kinds), faultKind.destroysData)
 	if len(transient) == 0 {
 		return faults
 	}
-	if p.rounds++; p.rounds == 1 && slices.Contains(transient, kill) {
+	p.rounds++
+	if p.rounds == 1 && slices.Contains(transient, kill) {
 		f := p.planFault(kill, 0) // no run passes without replaying the edit log
 		f.nameNode = true
 		return append(faults, f)
 	}
-	first := 0
+
+	firstVictim := 0
 	if p.rng.IntN(4) == 0 {
-		first = 1 // spare the active NameNode, unless it is the only one
+		firstVictim = 1 // spare the active NameNode, unless it is the only one
 	}
 	minority := max(1, (p.nameNodes-1)/2)
 	for i := range minority {
 		if p.rng.IntN(3) > 0 {
-			f := p.planFault(transient[p.rng.IntN(len(transient))], first+i)
+			f := p.planFault(transient[p.rng.IntN(len(transient))], firstVictim+i)
 			f.nameNode = true
 			faults = append(faults, f)
 		}

@@ -30,6 +30,7 @@ func startProgress(w io.Writer, duration time.Duration) *progress {
 	if cli.TerminalWidth(w) == 0 {
 		return p
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -41,6 +42,7 @@ func startProgress(w io.Writer, duration time.Duration) *progress {
 		}
 		fmt.Fprint(terminal, "\r\x1b[K")
 	})
+
 	p.stop = func() {
 		cancel()
 		wg.Wait()
@@ -55,12 +57,11 @@ func (p *progress) close() {
 	}
 }
 
-// showStatsFrom makes the progress line show the elapsed time and the operation counts recorded in
-// h.
-func (p *progress) showStatsFrom(h *history) {
+// showStatsFrom makes the progress line show the elapsed time and the operation counts of hist.
+func (p *progress) showStatsFrom(hist *history) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.history = h
+	p.history = hist
 }
 
 func (p *progress) setStatus(status string) {
@@ -72,6 +73,7 @@ func (p *progress) setStatus(status string) {
 func (p *progress) formatLine() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.history == nil {
 		return p.status
 	}

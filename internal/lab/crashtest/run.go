@@ -42,57 +42,62 @@ type runner struct {
 // runTest runs a crash test in dir, stops all servers and returns a record of what happened. An
 // error means that the test could not be completed. Lost or wrong data is reported in the record
 // instead.
-func runTest(ctx context.Context, o *options, dir, user string, p *progress) (*history, error) {
-	c, err := newCluster(dir, user, o)
+func runTest(ctx context.Context, opts *options, dir, user string, display *progress) (*history, error) {
+	servers, err := newCluster(dir, user, opts)
 	if err != nil {
 		return nil, err
 	}
-	defer c.close()
-	p.setStatus("starting the cluster")
-	if err := c.start(ctx); err != nil {
+	defer servers.close()
+
+	display.setStatus("starting the cluster")
+	if err := servers.start(ctx); err != nil {
 		return nil, fmt.Errorf("starting the cluster: %w", err)
 	}
-	workDir, err := o.scheme.createDir(ctx, c.admin)
+
+	workDir, err := opts.scheme.createDir(ctx, servers.admin)
 	if err != nil {
 		return nil, err
 	}
 	timeout := opTimeout
-	if o.exceedsTolerance() {
+	if opts.exceedsTolerance() {
 		timeout = opTimeoutForLoss
 	}
-	w := workload.New(workload.Config{
+	load := workload.New(workload.Config{
 		Dirs:         []workload.Dir{workDir},
 		BlockSize:    blockSize,
-		ClientConfig: c.clientConfig,
+		ClientConfig: servers.clientConfig,
 		Timeout:      timeout,
 	})
-	defer w.Close()
-	if err := w.Setup(ctx); err != nil {
+	defer load.Close()
+	if err := load.Setup(ctx); err != nil {
 		return nil, err
 	}
 
-	h := newHistory(serverNames(c.Servers()))
-	p.showStatsFrom(h)
-	r := &runner{options: o, cluster: c, workload: w, history: h, progress: p}
-	r.driver = w.StartDriver(ctx, o.seed, clients, h.recordOp)
+	hist := newHistory(serverNames(servers.Servers()))
+	display.showStatsFrom(hist)
+	r := &runner{options: opts, cluster: servers, workload: load, history: hist, progress: display}
+	r.driver = load.StartDriver(ctx, opts.seed, clients, hist.recordOp)
 	err = r.runRounds(ctx)
-	h.length = h.now()
+	hist.length = hist.now()
 	r.driver.Stop()
-	h.violations = w.Violations()
+
+	hist.violations = load.Violations()
 	if ctx.Err() != nil {
 		// Interrupting the file verification causes false "stuck" violations, so drop those.
 		isStuck := func(v workload.Violation) bool { return v.Class == workload.Stuck }
-		h.violations = slices.DeleteFunc(h.violations, isStuck)
+		hist.violations = slices.DeleteFunc(hist.violations, isStuck)
 	}
-	h.counts = w.Counts()
-	if failure := (clusterFailure{}); errors.As(err, &failure) && ctx.Err() == nil {
-		h.failure = failure.Error()
-		return h, nil
+	hist.counts = load.Counts()
+
+	var failure clusterFailure
+	if errors.As(err, &failure) && ctx.Err() == nil {
+		hist.failure = failure.Error()
+		return hist, nil
 	}
 	if errors.Is(err, errViolation) {
-		return h, nil
+		return hist, nil
 	}
-	return h, err
+	return hist, err
 }
 
 // runRounds runs rounds of faults until the time is up or a guarantee is violated.
@@ -108,12 +113,14 @@ func (r *runner) runRounds(ctx context.Context) error {
 				return err
 			}
 		}
+
 		round := r.history.beginRound()
 		err := r.injectFaults(ctx, planner.planRound(), round)
 		if err == nil {
 			err = r.recoverAndVerify(ctx, round)
 		}
 		r.progress.reportRound(round)
+
 		if err != nil || r.history.now() >= r.duration {
 			return err
 		}
@@ -144,59 +151,63 @@ func (r *runner) waitForSuccessfulOps(ctx context.Context) error {
 
 // injectFaults begins and ends each fault at its time, and returns when all have ended.
 func (r *runner) injectFaults(ctx context.Context, faults []fault, round *round) error {
-	var active int
+	var activeIndex int
 	err := r.cluster.waitUntil(ctx, func(ctx context.Context) (err error) {
-		active, _, err = r.cluster.FindActiveNameNode(ctx)
+		activeIndex, _, err = r.cluster.FindActiveNameNode(ctx)
 		return err
 	})
 	if err != nil {
 		return err
 	}
+
+	// Each fault becomes two steps, so that overlapping faults can run from one sorted list.
 	type step struct {
 		at  time.Duration
 		run func() error
 	}
 	var steps []step
-	for _, f := range faults {
-		record := &faultRecord{kind: f.kind}
+	for _, planned := range faults {
+		record := &faultRecord{kind: planned.kind}
 		var victim *server
-		if f.nameNode {
-			victim = r.cluster.nameNodes[(active+f.victim)%r.nameNodes]
-			record.active = r.nameNodes > 1 && f.victim == 0
+		if planned.nameNode {
+			victim = r.cluster.nameNodes[(activeIndex+planned.victim)%r.nameNodes]
+			record.active = r.nameNodes > 1 && planned.victim == 0
 		} else {
-			victim = r.cluster.dataNodes[f.victim]
+			victim = r.cluster.dataNodes[planned.victim]
 		}
+
 		var injected activeFault
 		begin := func() (err error) {
-			r.allowUnsyncedDataLoss(f)
+			r.allowUnsyncedDataLoss(planned)
 			record.begin = r.history.now()
-			injected, err = r.cluster.injectFault(f, victim)
+			injected, err = r.cluster.injectFault(planned, victim)
 			record.server = victim.Name
 			record.description = injected.description
 			round.faults = append(round.faults, record)
 			return err
 		}
 		end := func() error {
-			r.allowUnsyncedDataLoss(f)
+			r.allowUnsyncedDataLoss(planned)
 			record.end = r.history.now()
-			if f.nameNode && f.kind == kill {
+			if planned.nameNode && planned.kind == kill {
 				round.restarted = append(round.restarted, victim)
 			}
 			return injected.end(ctx)
 		}
-		steps = append(steps, step{f.begin, begin}, step{f.end, end})
+		steps = append(steps, step{planned.begin, begin}, step{planned.end, end})
 	}
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+
 	begun := time.Now()
-	for _, s := range steps {
-		if err := backoff.Sleep(ctx, s.at-time.Since(begun)); err != nil {
+	for _, next := range steps {
+		if err := backoff.Sleep(ctx, next.at-time.Since(begun)); err != nil {
 			return err
 		}
 		// Check for crashed servers first: killing a server would hide that it had already crashed.
 		if err := r.cluster.checkNoServerCrashed(); err != nil {
 			return err
 		}
-		if err := s.run(); err != nil {
+		if err := next.run(); err != nil {
 			return err
 		}
 		r.progress.setStatus(round.describeOngoingFaults())
@@ -209,7 +220,8 @@ func (r *runner) injectFaults(ctx context.Context, faults []fault, round *round)
 // can cause it. A RAID-5 array buffers such bytes in the DataNode's memory, so killing every
 // DataNode of a pipeline loses them.
 func (r *runner) allowUnsyncedDataLoss(f fault) {
-	if f.kind == kill && !f.nameNode && r.scheme.usesRAIDArrays() && max(1, r.failures) > r.scheme.Spare {
+	killsDataNode := f.kind == kill && !f.nameNode
+	if killsDataNode && r.scheme.usesRAIDArrays() && max(1, r.failures) > r.scheme.Spare {
 		r.workload.RecordPowerLoss()
 	}
 }
@@ -224,8 +236,9 @@ func (r *runner) recoverAndVerify(ctx context.Context, round *round) error {
 	if err := r.countReplayedTransactions(ctx, round); err != nil {
 		return err
 	}
-	// Wait for full redundancy in the background, because it is never reached if data has been
-	// lost.
+
+	// Wait for full redundancy in the background, because the cluster never reaches it if data
+	// has been lost.
 	repairCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	repaired := make(chan error)
@@ -236,27 +249,30 @@ func (r *runner) recoverAndVerify(ctx context.Context, round *round) error {
 		}
 		repaired <- err
 	}()
+
 	if err := r.verifyFiles(ctx, round); err != nil {
 		cancel()
 		<-repaired
 		return err
 	}
+
 	r.progress.setStatus("waiting for repair")
 	if err := <-repaired; err != nil {
 		return err
 	}
+
 	// Wait again: files that were closed for verification may still be under-replicated.
 	return r.cluster.waitUntil(ctx, r.cluster.checkRedundancy)
 }
 
 // countReplayedTransactions asks the NameNodes that a round has killed how much they have replayed.
 func (r *runner) countReplayedTransactions(ctx context.Context, round *round) error {
-	for _, s := range round.restarted {
+	for _, nn := range round.restarted {
 		err := r.cluster.waitUntil(ctx, func(ctx context.Context) error {
-			metrics, err := s.FetchMetrics(ctx)
+			metrics, err := nn.FetchMetrics(ctx)
 			replayed, ok := metrics["replayed_transactions"]
 			if err == nil && !ok {
-				err = fmt.Errorf("%s is still starting", s.Name)
+				err = fmt.Errorf("%s is still starting", nn.Name)
 			}
 			round.replayed += replayed
 			return err
@@ -279,11 +295,13 @@ func (r *runner) verifyFiles(ctx context.Context, round *round) error {
 	} else if err := r.waitForSuccessfulOps(ctx); err != nil {
 		return err
 	}
+
 	r.progress.setStatus("reading all files back")
 	round.verifyBegan = r.history.now()
 	r.driver.Pause()
 	violations := r.workload.Verify(ctx)
 	round.verifyEnded = r.history.now()
+
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

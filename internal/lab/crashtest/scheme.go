@@ -59,31 +59,37 @@ func (s scheme) defaultDataNodes() int { return max(3, s.NodesPerStripe()+s.Spar
 // tolerates reports whether the redundancy scheme loses no data if a fault of the given kind hits
 // numNodes DataNodes simultaneously.
 func (s scheme) tolerates(kind faultKind, numNodes int) bool {
-	return !kind.destroysData() || numNodes <= s.Spare || s.usesRAIDArrays() && kind != nodeLoss
+	repairedByArray := s.usesRAIDArrays() && kind != nodeLoss
+	return !kind.destroysData() || numNodes <= s.Spare || repairedByArray
 }
 
 // createDir creates the test's HDFS directory, with the storage or erasure coding policy that the
 // redundancy scheme needs.
-func (s scheme) createDir(ctx context.Context, c *client.Client) (workload.Dir, error) {
+func (s scheme) createDir(ctx context.Context, admin *client.Client) (workload.Dir, error) {
 	dir := workload.Dir{Path: dataDir, Scheme: string(s.Scheme), Striped: s.Striped}
-	if err := c.Mkdirs(ctx, dir.Path, client.MkdirsOptions{}); err != nil {
+	if err := admin.Mkdirs(ctx, dir.Path, client.MkdirsOptions{}); err != nil {
 		return dir, err
 	}
+
 	if s.Striped {
-		policy, err := c.Admin().AddECPolicy(ctx, client.ECPolicy{
-			Codec: dfs.CodecRS, Data: s.Data, Parity: s.Spare, CellSize: cellSize,
+		policy, err := admin.Admin().AddECPolicy(ctx, client.ECPolicy{
+			Codec:    dfs.CodecRS,
+			Data:     s.Data,
+			Parity:   s.Spare,
+			CellSize: cellSize,
 		})
 		if err != nil {
 			return dir, err
 		}
-		if err := c.Admin().EnableECPolicy(ctx, policy.Name); err != nil {
+		if err := admin.Admin().EnableECPolicy(ctx, policy.Name); err != nil {
 			return dir, err
 		}
-		return dir, c.SetECPolicy(ctx, dir.Path, policy.Name)
+		return dir, admin.SetECPolicy(ctx, dir.Path, policy.Name)
 	}
+
 	dir.Replication = 1 + s.Spare
 	if s.hasParityGroups() {
-		return dir, c.SetStoragePolicy(ctx, dir.Path, "RAID5")
+		return dir, admin.SetStoragePolicy(ctx, dir.Path, "RAID5")
 	}
 	return dir, nil
 }

@@ -55,6 +55,7 @@ func (h *history) summarizeFaults() string {
 	if total == 0 {
 		return "0"
 	}
+
 	var parts []string
 	for _, kind := range faultKinds {
 		if counts[kind] > 0 {
@@ -86,6 +87,7 @@ func (h *history) summarizeRecovery() string {
 	if len(times) == 0 {
 		return "no recovery"
 	}
+
 	slices.Sort(times)
 	return fmt.Sprintf("median %s, longest %s",
 		formatSeconds(times[len(times)/2]), formatSeconds(times[len(times)-1]))
@@ -103,7 +105,7 @@ func (h *history) listViolations() (lines []string) {
 	return lines
 }
 
-// formatVerdict returns a sentence that says whether the crash test passed. complete is false if
+// formatVerdict returns a sentence that says whether the crash test passed. ranToEnd is false if
 // the test did not finish.
 func (h *history) formatVerdict(ranToEnd bool) string {
 	switch {
@@ -129,6 +131,7 @@ func (h *history) printSummary(w io.Writer, ranToEnd bool) {
 		fmt.Fprintf(w, "%-24s %s\n", row.Label, row.Value)
 	}
 	fmt.Fprintf(w, "\n%s\n", h.formatVerdict(ranToEnd))
+
 	lines := h.listViolations()
 	for _, line := range lines[:min(len(lines), maxViolationsPrinted)] {
 		firstLine, _, _ := strings.Cut(line, "\n")

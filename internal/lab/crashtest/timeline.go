@@ -49,44 +49,47 @@ type bar struct {
 	Left, Width, Height float64
 }
 
-// writeTimeline writes a crash test's self-contained HTML report to the file o.out. complete is
+// writeTimeline writes a crash test's self-contained HTML report to the file opts.out. ranToEnd is
 // false if the test did not finish.
-func writeTimeline(o *options, h *history, ranToEnd bool) error {
+func writeTimeline(opts *options, hist *history, ranToEnd bool) error {
 	tmpl, err := template.New("timeline").Parse(timelineHTML)
 	if err != nil {
 		return err
 	}
+
 	page := timelinePage{
-		Title:      o.describe(),
-		Command:    o.commandToReproduce(),
-		Verdict:    h.formatVerdict(ranToEnd),
-		Passed:     ranToEnd && h.passed(),
-		Summary:    h.summarize(),
-		Violations: h.listViolations(),
-		Kinds:      o.kinds,
+		Title:      opts.describe(),
+		Command:    opts.commandToReproduce(),
+		Verdict:    hist.formatVerdict(ranToEnd),
+		Passed:     ranToEnd && hist.passed(),
+		Summary:    hist.summarize(),
+		Violations: hist.listViolations(),
+		Kinds:      opts.kinds,
 		Charts: []chart{
-			h.newOpsPerSecondChart("acknowledged", func(c opCounts) int { return c.acked }),
-			h.newOpsPerSecondChart("failed", func(c opCounts) int { return c.failed }),
+			hist.newOpsPerSecondChart("acknowledged", func(c opCounts) int { return c.acked }),
+			hist.newOpsPerSecondChart("failed", func(c opCounts) int { return c.failed }),
 		},
-		Lanes: h.buildTimelineRows(),
-		Ticks: h.timeAxisLabels(),
+		Lanes: hist.buildTimelineRows(),
+		Ticks: hist.timeAxisLabels(),
 	}
-	if o.exceedsTolerance() {
+	if opts.exceedsTolerance() {
 		page.Note = exceedsToleranceNote
 	}
-	for _, r := range h.rounds {
-		row := [3]string{formatClock(r.begun), r.describeFaults(), r.describeRecovery()}
+
+	for _, round := range hist.rounds {
+		row := [3]string{formatClock(round.begun), round.describeFaults(), round.describeRecovery()}
 		page.Rounds = append(page.Rounds, row)
 	}
-	for _, e := range h.errors {
-		row := [3]string{formatClock(e.first), e.example, formatCount(e.count, "time")}
+	for _, opErr := range hist.errors {
+		row := [3]string{formatClock(opErr.first), opErr.example, formatCount(opErr.count, "time")}
 		page.Errors = append(page.Errors, row)
 	}
+
 	var html bytes.Buffer
 	if err := tmpl.Execute(&html, page); err != nil {
 		return err
 	}
-	return os.WriteFile(o.out, html.Bytes(), 0o644)
+	return os.WriteFile(opts.out, html.Bytes(), 0o644)
 }
 
 // newTimelineBar returns a bar for the period from begin to end. An end of zero means the end of
@@ -105,53 +108,61 @@ func (h *history) newTimelineBar(cssClass, text string, begin, end time.Duration
 // newOpsPerSecondChart charts client operations over time. The count function selects the
 // successful or the failed ones.
 func (h *history) newOpsPerSecondChart(name string, count func(opCounts) int) chart {
-	span := len(h.seconds)/maxColumns + 1
-	sums := make([]int, len(h.seconds)/span+1)
+	secondsPerColumn := len(h.seconds)/maxColumns + 1
+	sums := make([]int, len(h.seconds)/secondsPerColumn+1)
 	peak := 0
-	for second, c := range h.seconds {
-		sums[second/span] += count(c)
-		peak = max(peak, sums[second/span])
+	for second, ops := range h.seconds {
+		sums[second/secondsPerColumn] += count(ops)
+		peak = max(peak, sums[second/secondsPerColumn])
 	}
-	c := chart{Name: name, Peak: fmt.Sprintf("up to %d/s", (peak+span-1)/span)}
-	width := time.Duration(span) * time.Second
+
+	opsChart := chart{Name: name, Peak: fmt.Sprintf("up to %d/s", (peak+secondsPerColumn-1)/secondsPerColumn)}
+	width := time.Duration(secondsPerColumn) * time.Second
 	for i, sum := range sums {
-		if begin := time.Duration(i) * width; sum > 0 && begin < h.length {
+		begin := time.Duration(i) * width
+		if sum > 0 && begin < h.length {
 			column := h.newTimelineBar(name, fmt.Sprint(sum, " ", name), begin, begin+width)
 			column.Height = float64(100 * sum / peak)
-			c.Columns = append(c.Columns, column)
+			opsChart.Columns = append(opsChart.Columns, column)
 		}
 	}
-	return c
+	return opsChart
 }
 
 // buildTimelineRows returns one row per server with its faults, and rows for the periods of
 // recovery and verification.
 func (h *history) buildTimelineRows() []timelineRow {
-	bars := map[string][]bar{}
+	faultBars := map[string][]bar{}
 	var recovery, verification []bar
-	for i, r := range h.rounds {
-		for _, f := range r.faults {
-			bars[f.server] = append(bars[f.server], h.newTimelineBar(string(f.kind), f.String(), f.begin, f.end))
+	for i, round := range h.rounds {
+		for _, f := range round.faults {
+			period := h.newTimelineBar(string(f.kind), f.String(), f.begin, f.end)
+			faultBars[f.server] = append(faultBars[f.server], period)
 		}
-		if r.faultsEnded > 0 {
+
+		if round.faultsEnded > 0 {
 			class := "recovery"
-			if r.recovered == 0 {
+			if round.recovered == 0 {
 				class = "failed"
 			}
-			b := h.newTimelineBar(class, r.describeRecovery(), r.faultsEnded, r.recovered)
-			recovery = append(recovery, b)
+			period := h.newTimelineBar(class, round.describeRecovery(), round.faultsEnded, round.recovered)
+			recovery = append(recovery, period)
 		}
-		if r.verifyBegan > 0 {
-			b := h.newTimelineBar("verification", "all files read back", r.verifyBegan, r.verifyEnded)
+
+		if round.verifyBegan > 0 {
+			period := h.newTimelineBar("verification", "all files read back",
+				round.verifyBegan, round.verifyEnded)
 			if i == len(h.rounds)-1 && len(h.violations) > 0 {
-				b = h.newTimelineBar("failed", formatCount(len(h.violations), "violation"), r.verifyBegan, 0)
+				text := formatCount(len(h.violations), "violation")
+				period = h.newTimelineBar("failed", text, round.verifyBegan, 0)
 			}
-			verification = append(verification, b)
+			verification = append(verification, period)
 		}
 	}
+
 	var lanes []timelineRow
 	for _, name := range h.servers {
-		lanes = append(lanes, timelineRow{name, bars[name]})
+		lanes = append(lanes, timelineRow{name, faultBars[name]})
 	}
 	return append(lanes, timelineRow{"recovery", recovery}, timelineRow{"verification", verification})
 }
@@ -165,6 +176,7 @@ func (h *history) timeAxisLabels() (ticks []bar) {
 	for h.length > 12*step {
 		step *= 2
 	}
+
 	for at := time.Duration(0); at < h.length; at += step {
 		tick := h.newTimelineBar("", "", at, 0)
 		tick.Text = formatClock(at)
