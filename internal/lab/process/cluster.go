@@ -23,7 +23,7 @@ const NameService = "lab"
 
 const (
 	pollInterval = 50 * time.Millisecond
-	// startTimeout limits each wait of Cluster.Start. They take seconds on an idle machine.
+	// startTimeout limits each wait of Cluster.Start. A wait takes seconds on an idle machine.
 	startTimeout = 3 * time.Minute
 )
 
@@ -60,8 +60,8 @@ type Cluster struct {
 	servers []*Server
 }
 
-// Server is a process of a Cluster. It keeps its addresses when it restarts. Changes to Programs and
-// Settings take effect at the next start.
+// Server is a process of a Cluster. It keeps its addresses when it restarts. Changes to Programs
+// and Settings take effect at the next start.
 type Server struct {
 	Process
 	Programs     string   // initially ClusterConfig.Programs
@@ -82,39 +82,49 @@ func NewCluster(cfg ClusterConfig) (*Cluster, error) {
 	c := &Cluster{cfg: cfg}
 	var shared, ids []string
 	for i := range cfg.NameNodes {
-		s := c.AddServer(fmt.Sprint("nn", i+1), "namenode")
+		nn := c.AddServer(fmt.Sprint("nn", i+1), "namenode")
 		var raftAddr string
-		if err := s.chooseAddrs(&s.RPCAddr, &s.HTTPAddr, &raftAddr); err != nil {
+		if err := nn.chooseAddrs(&nn.RPCAddr, &nn.HTTPAddr, &raftAddr); err != nil {
 			return nil, err
 		}
-		s.Settings = []string{"dfs.namenode.name.dir=" + s.Dir}
+		nn.Settings = []string{"dfs.namenode.name.dir=" + nn.Dir}
+
+		// In an HA cluster, the address keys end in the name service and the NameNode's ID.
 		suffix := ""
 		if cfg.NameNodes > 1 {
-			suffix = "." + NameService + "." + s.Name
-			s.Settings = append(s.Settings, "dfs.ha.namenode.id="+s.Name)
+			suffix = "." + NameService + "." + nn.Name
+			nn.Settings = append(nn.Settings, "dfs.ha.namenode.id="+nn.Name)
 			shared = append(shared, "redoubt.ha.address"+suffix+"="+raftAddr)
 		}
 		shared = append(shared,
-			"dfs.namenode.rpc-address"+suffix+"="+s.RPCAddr,
-			"dfs.namenode.http-address"+suffix+"="+s.HTTPAddr)
-		ids = append(ids, s.Name)
-		c.NameNodes = append(c.NameNodes, s)
+			"dfs.namenode.rpc-address"+suffix+"="+nn.RPCAddr,
+			"dfs.namenode.http-address"+suffix+"="+nn.HTTPAddr)
+
+		ids = append(ids, nn.Name)
+		c.NameNodes = append(c.NameNodes, nn)
 	}
+
 	if cfg.NameNodes > 1 {
-		shared = append(shared, "fs.defaultFS=hdfs://"+NameService, "dfs.nameservices="+NameService,
+		shared = append(shared,
+			"fs.defaultFS=hdfs://"+NameService,
+			"dfs.nameservices="+NameService,
 			"dfs.ha.namenodes."+NameService+"="+strings.Join(ids, ","))
 	} else {
 		shared = append(shared, "fs.defaultFS=hdfs://"+c.NameNodes[0].RPCAddr)
 	}
 	c.cfg.Settings = append(shared, cfg.Settings...)
+
 	for i := range cfg.DataNodes {
-		s := c.AddServer(fmt.Sprint("dn", i+1), "datanode")
-		s.Settings = []string{"dfs.datanode.data.dir=" + s.Dir, "dfs.datanode.hostname=" + s.host.IP,
-			"dfs.datanode.http.address=" + net.JoinHostPort(s.host.IP, "0")}
-		if err := s.ChangePorts(); err != nil {
+		dn := c.AddServer(fmt.Sprint("dn", i+1), "datanode")
+		dn.Settings = []string{
+			"dfs.datanode.data.dir=" + dn.Dir,
+			"dfs.datanode.hostname=" + dn.host.IP,
+			"dfs.datanode.http.address=" + net.JoinHostPort(dn.host.IP, "0"),
+		}
+		if err := dn.ChangePorts(); err != nil {
 			return nil, err
 		}
-		c.DataNodes = append(c.DataNodes, s)
+		c.DataNodes = append(c.DataNodes, dn)
 	}
 	return c, nil
 }
@@ -154,9 +164,10 @@ func (c *Cluster) Start(ctx context.Context) error {
 
 // StartWith is like Start, but calls start to start each server.
 func (c *Cluster) StartWith(ctx context.Context, start func(*Server) error) error {
-	format := "format"
+	// The first NameNode is formatted. The others bootstrap from it, so it must be active first.
+	initCommand := "format"
 	for _, s := range c.NameNodes {
-		if err := s.Run(ctx, format); err != nil {
+		if err := s.Run(ctx, initCommand); err != nil {
 			return err
 		}
 		if err := start(s); err != nil {
@@ -169,13 +180,15 @@ func (c *Cluster) StartWith(ctx context.Context, start func(*Server) error) erro
 		if err != nil {
 			return err
 		}
-		format = "bootstrapStandby"
+		initCommand = "bootstrapStandby"
 	}
+
 	for _, s := range c.DataNodes {
 		if err := start(s); err != nil {
 			return err
 		}
 	}
+
 	admin, err := client.Open(client.Config{NameNodes: c.NameNodeAddrs()})
 	if err != nil {
 		return err
@@ -203,12 +216,17 @@ func (c *Cluster) Err() error {
 	return nil
 }
 
-// WaitUntil polls check until it returns nil. It fails at once if a server exits, and with the last
-// error of check after timeout.
-func (c *Cluster) WaitUntil(ctx context.Context, timeout time.Duration, check func(context.Context) error) error {
+// WaitUntil polls check until it returns nil. WaitUntil fails immediately if a server exits, and
+// with the last error of check after timeout.
+func (c *Cluster) WaitUntil(
+	ctx context.Context,
+	timeout time.Duration,
+	check func(context.Context) error,
+) error {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var last error
+
+	var lastErr error
 	for {
 		if err := c.Err(); err != nil {
 			return err
@@ -217,11 +235,12 @@ func (c *Cluster) WaitUntil(ctx context.Context, timeout time.Duration, check fu
 		if err == nil {
 			return nil
 		}
-		if last == nil || limited.Err() == nil {
-			last = err // a check that the timeout has cut short says nothing about the cluster
+		if lastErr == nil || limited.Err() == nil {
+			lastErr = err // a check that the timeout has cut short says nothing about the cluster
 		}
+
 		if backoff.Sleep(limited, pollInterval) != nil {
-			return cmp.Or(ctx.Err(), fmt.Errorf("after %v: %w", timeout, last))
+			return cmp.Or(ctx.Err(), fmt.Errorf("after %v: %w", timeout, lastErr))
 		}
 	}
 }
@@ -245,12 +264,13 @@ func CheckBlockReports(ctx context.Context, admin *client.Client, dataNodes ...*
 	if err != nil {
 		return err
 	}
-	for _, s := range dataNodes {
-		hasReported := func(d dfs.DataNodeInfo) bool {
-			return d.TransferAddr() == s.TransferAddr && d.LastReport >= s.started.UnixMilli()
+
+	for _, dn := range dataNodes {
+		hasReported := func(info dfs.DataNodeInfo) bool {
+			return info.TransferAddr() == dn.TransferAddr && info.LastReport >= dn.started.UnixMilli()
 		}
 		if !slices.ContainsFunc(live, hasReported) {
-			return fmt.Errorf("%s has not reported to the NameNode", s.Name)
+			return fmt.Errorf("%s has not reported to the NameNode", dn.Name)
 		}
 	}
 	return nil
@@ -284,6 +304,7 @@ func (s *Server) CommandLine(args ...string) []string {
 	if proxy := s.cluster.cfg.Proxy; proxy != nil && slices.Contains(args, "run") {
 		command = append(command, "--proxy", proxy.listener.Addr().String(), "--name", s.Name)
 	}
+
 	var addrs []string
 	if s.TransferAddr != "" {
 		addrs = []string{"dfs.datanode.address=" + s.TransferAddr, "dfs.datanode.ipc.address=" + s.RPCAddr}
@@ -306,8 +327,10 @@ func (s *Server) Start(args ...string) error {
 // program's output.
 func (s *Server) Run(ctx context.Context, args ...string) error {
 	command := s.CommandLine(args...)
-	if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %s: %w: %s", s.Name, strings.Join(args, " "), err, strings.TrimSpace(string(out)))
+	out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s: %s: %w: %s",
+			s.Name, strings.Join(args, " "), err, strings.TrimSpace(string(out)))
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ func (s *Server) FetchMetrics(ctx context.Context) (map[string]int64, error) {
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s: %s", req.URL, resp.Status)
 	}
+
 	metrics := map[string]int64{}
 	lines := bufio.NewScanner(resp.Body)
 	for lines.Scan() {

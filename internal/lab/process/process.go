@@ -39,6 +39,7 @@ func (p *Process) Start() error {
 		return err
 	}
 	defer log.Close()
+
 	c := &child{cmd: exec.Command(p.Command[0], p.Command[1:]...), exited: make(chan struct{})}
 	c.cmd.Stdout, c.cmd.Stderr = log, log
 	c.cmd.SysProcAttr = childAttributes()
@@ -46,6 +47,7 @@ func (p *Process) Start() error {
 	if _, err := c.cmd.StdinPipe(); err != nil {
 		return err
 	}
+
 	started := make(chan error)
 	go c.run(started)
 	if err := <-started; err != nil {
@@ -60,11 +62,13 @@ func (c *child) run(started chan<- error) {
 	// Linux sends the parent-death signal when the thread that started the child exits.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
 	err := c.cmd.Start()
 	started <- err
 	if err != nil {
 		return
 	}
+
 	_ = c.cmd.Wait() // ProcessState holds the result
 	close(c.exited)
 }
@@ -100,6 +104,7 @@ func (p *Process) Err() error {
 	if p.child == nil || p.IsRunning() {
 		return nil
 	}
+
 	log, _ := os.ReadFile(p.Log) // without the log, the exit status is still worth reporting
 	text := strings.TrimSpace(string(log))
 	lastLine := text[strings.LastIndexByte(text, '\n')+1:]
@@ -156,6 +161,7 @@ func MakeClusterDir(dir, prefix string) (string, error) {
 	if dir == "" {
 		return vfs.MkdirTemp("", prefix)
 	}
+
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return "", err
@@ -163,6 +169,7 @@ func MakeClusterDir(dir, prefix string) (string, error) {
 	if err := vfs.OS().MkdirAll(filepath.ToSlash(dir)); err != nil {
 		return "", err
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err == nil && len(entries) > 0 {
 		err = fmt.Errorf("%s is not empty", dir)

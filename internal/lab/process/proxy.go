@@ -40,6 +40,7 @@ func StartProxy() (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := &Proxy{
 		listener: listener,
 		hosts:    map[string]string{},
@@ -77,29 +78,32 @@ func (p *Proxy) Dialer(name string) DialFunc {
 func (p *Proxy) Cut(links ...Link) (restore func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, l := range links {
-		p.cuts[l]++
+
+	for _, link := range links {
+		p.cuts[link]++
 	}
+
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		for _, l := range links {
-			p.cuts[l]--
+		for _, link := range links {
+			p.cuts[link]--
 		}
 		close(p.changed)
 		p.changed = make(chan struct{})
 	}
 }
 
-// waitForLink waits until l is not cut. It returns false if the proxy is closed first.
-func (p *Proxy) waitForLink(l Link) bool {
+// waitForLink waits until link is not cut. It returns false if the proxy is closed first.
+func (p *Proxy) waitForLink(link Link) bool {
 	for {
 		p.mu.Lock()
-		cut, changed := p.cuts[l] > 0, p.changed
+		cut, changed := p.cuts[link] > 0, p.changed
 		p.mu.Unlock()
 		if !cut {
 			return true
 		}
+
 		select {
 		case <-changed:
 		case <-p.ctx.Done():
@@ -123,6 +127,7 @@ func (p *Proxy) serveConn(source net.Conn) {
 	ctx, cancel := context.WithCancel(p.ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = source.Close() })
+
 	var from, addr string
 	if _, err := fmt.Fscanln(source, &from, &addr); err != nil {
 		return
@@ -130,6 +135,7 @@ func (p *Proxy) serveConn(source net.Conn) {
 	p.mu.Lock()
 	to, known := p.hosts[addr]
 	p.mu.Unlock()
+
 	// TCP's handshake needs both directions.
 	if !known || !p.waitForLink(Link{from, to}) || !p.waitForLink(Link{to, from}) {
 		return
@@ -142,23 +148,25 @@ func (p *Proxy) serveConn(source net.Conn) {
 	if _, err := source.Write([]byte{0}); err != nil {
 		return
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() { p.relay(target, source, Link{from, to}) })
 	p.relay(source, target, Link{to, from})
 	wg.Wait()
 }
 
-// relay copies src to dst and forwards EOF as a half-close. It pauses while the link l is cut.
-func (p *Proxy) relay(dst, src net.Conn, l Link) {
+// relay copies src to dst and forwards EOF as a half-close. It pauses while link is cut.
+func (p *Proxy) relay(dst, src net.Conn, link Link) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := src.Read(buf)
-		if !p.waitForLink(l) {
+		if !p.waitForLink(link) {
 			return
 		}
 		if _, err := dst.Write(buf[:n]); err != nil {
 			return // the other direction stops too, after forwarding what dst has sent
 		}
+
 		switch {
 		case err == io.EOF:
 			_ = dst.(*net.TCPConn).CloseWrite() // dst may be closed already
@@ -177,8 +185,11 @@ func newProxyDialer(proxyAddr, name string) DialFunc {
 		if err != nil {
 			return nil, err
 		}
+
+		// Closing the connection interrupts the handshake if ctx ends first.
 		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-		if _, err = fmt.Fprintln(conn, name, addr); err == nil {
+		_, err = fmt.Fprintln(conn, name, addr)
+		if err == nil {
 			_, err = io.ReadFull(conn, make([]byte, 1))
 		}
 		if !stop() {

@@ -35,34 +35,40 @@ func FastTimingSettings() []string {
 	}
 }
 
-// RunServer implements "fs lab-server namenode|datanode COMMAND", which stands in for those programs
-// in a child of another fs command. It ignores the machine's Hadoop configuration. The command "run"
-// stops when the standard input is closed.
-func RunServer(ctx context.Context, e *cli.Env, args []string) int {
+// RunServer implements "fs lab-server namenode|datanode COMMAND", which stands in for those
+// programs in a child of another fs command. It ignores the machine's Hadoop configuration. The
+// command "run" stops when the standard input is closed.
+func RunServer(ctx context.Context, env *cli.Env, args []string) int {
 	noEnv := func(string) (string, bool) { return "", false }
 	if len(args) > 1 && args[0] == "namenode" && args[1] != "run" {
 		app := namenodecmd.New(nil)
-		app.Stdin, app.Stdout, app.Stderr, app.LookupEnv = e.Stdin, e.Stdout, e.Stderr, noEnv
+		app.Stdin = env.Stdin
+		app.Stdout = env.Stdout
+		app.Stderr = env.Stderr
+		app.LookupEnv = noEnv
 		return app.Run(ctx, args[1:])
 	}
+
 	flags := pflag.NewFlagSet("fs "+ServerCommand, pflag.ContinueOnError)
-	flags.SetOutput(e.Stderr)
+	flags.SetOutput(env.Stderr)
 	proxy := flags.String("proxy", "", "connect to other servers through the proxy at `HOST:PORT`")
 	name := flags.String("name", "", "the `NAME` by which the proxy knows this server")
 	settings := flags.StringArrayP("define", "D", nil, "set a property with `KEY=VALUE`")
 	if len(args) < 2 {
-		fmt.Fprintf(e.Stderr, "usage: %s namenode|datanode run\n", flags.Name())
+		fmt.Fprintf(env.Stderr, "usage: %s namenode|datanode run\n", flags.Name())
 		return cli.ExitUsage
 	}
-	if code, done := e.ParseFlags(flags, args[2:]); done {
+	if code, done := env.ParseFlags(flags, args[2:]); done {
 		return code
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		_, _ = io.Copy(io.Discard, e.Stdin) // returns when the parent is gone
+		_, _ = io.Copy(io.Discard, env.Stdin) // returns when the parent is gone
 		cancel()
 	}()
+
 	var dial DialFunc
 	if *proxy != "" {
 		dial = newProxyDialer(*proxy, *name)
@@ -71,17 +77,18 @@ func RunServer(ctx context.Context, e *cli.Env, args []string) int {
 	if args[0] == "namenode" {
 		start = startNameNode
 	}
-	s, err := start(ctx, e, site.Sources{Set: *settings, LookupEnv: noEnv}, dial)
+
+	running, err := start(ctx, env, site.Sources{Set: *settings, LookupEnv: noEnv}, dial)
 	if err == nil {
 		select {
 		case <-ctx.Done():
-			err = s.Close()
-		case <-s.Done():
-			err = errors.Join(s.Err(), s.Close())
+			err = running.Close()
+		case <-running.Done():
+			err = errors.Join(running.Err(), running.Close())
 		}
 	}
 	if err != nil {
-		fmt.Fprintf(e.Stderr, "%s: %v\n", flags.Name(), err)
+		fmt.Fprintf(env.Stderr, "%s: %v\n", flags.Name(), err)
 		return cli.ExitFailed
 	}
 	return 0
@@ -94,32 +101,34 @@ type server interface {
 	Close() error
 }
 
-func startNameNode(ctx context.Context, e *cli.Env, src site.Sources, dial DialFunc) (server, error) {
+func startNameNode(ctx context.Context, env *cli.Env, src site.Sources, dial DialFunc) (server, error) {
 	conf, err := nnconfig.Load(src)
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := nnconfig.ServerConfig(conf, slog.New(slog.NewTextHandler(e.Stderr, nil)))
+	cfg, err := nnconfig.ServerConfig(conf, slog.New(slog.NewTextHandler(env.Stderr, nil)))
 	if err != nil {
 		return nil, err
 	}
-	cfg.NameNode.Superuser = e.User
+
+	cfg.NameNode.Superuser = env.User
 	if cfg.NameNode.Group != nil {
 		cfg.NameNode.Group.Net.Dial = dial
 	}
 	return namenode.Start(ctx, cfg)
 }
 
-func startDataNode(ctx context.Context, e *cli.Env, src site.Sources, dial DialFunc) (server, error) {
+func startDataNode(ctx context.Context, env *cli.Env, src site.Sources, dial DialFunc) (server, error) {
 	conf, err := dnconfig.Load(src)
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := dnconfig.ServerConfig(conf, slog.New(slog.NewTextHandler(e.Stderr, nil)), nil)
+	cfg, err := dnconfig.ServerConfig(conf, slog.New(slog.NewTextHandler(env.Stderr, nil)), nil)
 	if err != nil {
 		return nil, err
 	}
-	cfg.DataNode.Superuser = e.User
+
+	cfg.DataNode.Superuser = env.User
 	cfg.DataNode.Dial = dial
 	return datanode.Start(ctx, cfg)
 }
