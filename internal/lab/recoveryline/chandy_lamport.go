@@ -32,52 +32,65 @@ type marker struct {
 // simulateCoordinatedCheckpoints simulates Chandy-Lamport. The process with the most checkpoints
 // starts a snapshot round at each of its checkpoints, unless a round is still running.
 func (t *Trace) simulateCoordinatedCheckpoints() *Protocol {
-	p := &Protocol{
-		Name: "coordinated checkpoints", Trace: t.cloneWithoutEvents(),
+	protocol := &Protocol{
+		Name:  "coordinated checkpoints",
+		Trace: t.cloneWithoutEvents(),
 		About: "one process makes all others take a checkpoint too, by sending a marker on each channel",
 	}
+
 	initiator := 0
-	most := 0
+	mostCheckpoints := 0
 	n := len(t.Processes)
-	for i, s := range t.checkpoints {
-		if len(s)-1 > most {
-			initiator, most = i, len(s)-1
+	for i, saved := range t.checkpoints {
+		if len(saved)-1 > mostCheckpoints {
+			initiator, mostCheckpoints = i, len(saved)-1
 		}
 	}
-	s := &chandyLamport{
-		from: t, to: p.Trace, cost: &p.Cost, n: n,
-		inTransit: make([]int, n*n), markers: make([]marker, n*n), lastRound: make([]int, n),
+
+	sim := &chandyLamport{
+		from:      t,
+		to:        protocol.Trace,
+		cost:      &protocol.Cost,
+		n:         n,
+		inTransit: make([]int, n*n),
+		markers:   make([]marker, n*n),
+		lastRound: make([]int, n),
 	}
-	for c := range s.markers {
-		s.markers[c].messagesAhead = -1
+	for channel := range sim.markers {
+		sim.markers[channel].messagesAhead = -1
 	}
-	every, met := 1+most*n*(n-1)/maxMarkers, 0
-	for _, e := range t.Events {
-		s.deliverCheckpointMarkers()
-		if e.Kind != Checkpoint {
-			s.applyEvent(e)
-		} else if e.Process == initiator {
-			met++
-			if met%every == 0 && s.pendingMarkers == 0 {
-				s.round++
-				s.takeCheckpoint(initiator)
+
+	// Replay the trace. Its own checkpoints are dropped, but those of the initiator start rounds.
+	checkpointsPerRound := 1 + mostCheckpoints*n*(n-1)/maxMarkers
+	checkpointsSeen := 0
+	for _, event := range t.Events {
+		sim.deliverCheckpointMarkers()
+		if event.Kind != Checkpoint {
+			sim.applyEvent(event)
+		} else if event.Process == initiator {
+			checkpointsSeen++
+			if checkpointsSeen%checkpointsPerRound == 0 && sim.pendingMarkers == 0 {
+				sim.round++
+				sim.takeCheckpoint(initiator)
 			}
 		}
 	}
-	for len(s.ready) > 0 {
-		s.deliverCheckpointMarkers()
+
+	// Finish the last round.
+	for len(sim.ready) > 0 {
+		sim.deliverCheckpointMarkers()
 	}
-	p.Cost.Forced = p.Cost.Checkpoints - s.round
-	return p
+	protocol.Cost.Forced = protocol.Cost.Checkpoints - sim.round
+	return protocol
 }
 
 // deliverCheckpointMarkers delivers the Chandy-Lamport markers that have no messages ahead of them.
 // Any markers that the receivers then send arrive after the next event.
 func (l *chandyLamport) deliverCheckpointMarkers() {
-	now := l.ready
+	ready := l.ready
 	l.ready = nil
-	for _, c := range now {
-		l.receiveMarker(c)
+	for _, channel := range ready {
+		l.receiveMarker(channel)
 	}
 }
 
@@ -96,43 +109,47 @@ func (l *chandyLamport) takeCheckpoint(process int) {
 	l.lastRound[process] = l.round
 	l.cost.Checkpoints++
 	l.to.addEvent(Event{Checkpoint, process, 0})
-	for q := range l.n {
-		if q == process {
+
+	for peer := range l.n {
+		if peer == process {
 			continue
 		}
-		c := process*l.n + q
-		l.markers[c] = marker{l.inTransit[c], l.sent}
+		channel := process*l.n + peer
+		l.markers[channel] = marker{l.inTransit[channel], l.sent}
 		l.cost.Messages++
 		l.pendingMarkers++
-		if l.inTransit[c] == 0 {
-			l.ready = append(l.ready, c)
+		if l.inTransit[channel] == 0 {
+			l.ready = append(l.ready, channel)
 		}
 	}
 }
 
-func (l *chandyLamport) applyEvent(e Event) {
-	if e.Kind == Step {
-		l.to.copyEvent(e)
+func (l *chandyLamport) applyEvent(event Event) {
+	if event.Kind == Step {
+		l.to.copyEvent(event)
 		return
 	}
-	m := l.from.Messages[e.Message]
-	c := m.From*l.n + m.To
-	if e.Kind == Send {
-		l.inTransit[c]++
+
+	msg := l.from.Messages[event.Message]
+	channel := msg.From*l.n + msg.To
+	if event.Kind == Send {
+		l.inTransit[channel]++
 		l.sent++
-		l.to.copyEvent(e)
+		l.to.copyEvent(event)
 		return
 	}
-	l.inTransit[c]--
-	mark := &l.markers[c]
-	if mark.messagesAhead >= 0 && e.Message >= mark.sent {
-		l.receiveMarker(c) // deliver the marker first, since messages must not overtake it
+
+	// The event is a receive.
+	l.inTransit[channel]--
+	mark := &l.markers[channel]
+	if mark.messagesAhead >= 0 && event.Message >= mark.sent {
+		l.receiveMarker(channel) // deliver the marker first, since messages must not overtake it
 	}
-	l.to.copyEvent(e)
-	if mark.messagesAhead > 0 && e.Message < mark.sent {
+	l.to.copyEvent(event)
+	if mark.messagesAhead > 0 && event.Message < mark.sent {
 		mark.messagesAhead--
 		if mark.messagesAhead == 0 {
-			l.ready = append(l.ready, c)
+			l.ready = append(l.ready, channel)
 		}
 	}
 }

@@ -32,13 +32,19 @@ func (p *Protocol) RecoveryLine(failedProcess int) *Line {
 // SimulateCheckpointProtocols simulates independent checkpointing, message logging, coordinated
 // checkpointing and communication-induced checkpointing on t, and returns them in that order.
 func (t *Trace) SimulateCheckpointProtocols() []*Protocol {
-	own := -len(t.Processes) // don't count each process's initial state as a checkpoint
+	numCheckpoints := -len(t.Processes) // don't count each process's initial state as a checkpoint
 	for _, saved := range t.checkpoints {
-		own += len(saved)
+		numCheckpoints += len(saved)
 	}
+
 	return []*Protocol{
-		{Name: "independent", About: "each process takes checkpoints independently", Trace: t, Cost: Cost{Checkpoints: own}},
-		t.simulateMessageLogging(own),
+		{
+			Name:  "independent",
+			About: "each process takes checkpoints independently",
+			Trace: t,
+			Cost:  Cost{Checkpoints: numCheckpoints},
+		},
+		t.simulateMessageLogging(numCheckpoints),
 		t.simulateCoordinatedCheckpoints(),
 		t.simulateCommunicationInducedCheckpoints(),
 	}
@@ -49,25 +55,32 @@ func (t *Trace) SimulateCheckpointProtocols() []*Protocol {
 // reports that number and sends nothing until it is acknowledged. A failed process can thus restart
 // from its last checkpoint and replay the same messages in the same order.
 func (t *Trace) simulateMessageLogging(numCheckpoints int) *Protocol {
-	p := &Protocol{
-		Name: "message logging", Trace: t, Logged: true, Cost: Cost{Checkpoints: numCheckpoints},
-		About: "the sender logs each message and its receive order: two small extra messages for each one",
+	protocol := &Protocol{
+		Name:   "message logging",
+		Trace:  t,
+		Logged: true,
+		Cost:   Cost{Checkpoints: numCheckpoints},
+		About:  "the sender logs each message and its receive order: two small extra messages for each one",
 	}
+
 	for _, m := range t.Messages {
 		if m.Received >= 0 {
-			p.Cost.Messages += 2
+			protocol.Cost.Messages += 2
 		}
-		p.Cost.Logged++
-		p.Cost.LogBytes += m.Bytes
+		protocol.Cost.Logged++
+		protocol.Cost.LogBytes += m.Bytes
 	}
-	return p
+	return protocol
 }
 
 // recoveryLineWithMessageLogging returns the state after recovery with a message log, which is
 // every process's current state. The failed process replays its work since its last checkpoint, so
 // nothing is lost.
 func (t *Trace) recoveryLineWithMessageLogging(failedProcess int) *Line {
-	return &Line{Cut: t.CurrentCut(), Steps: []Rollback{{failedProcess, len(t.checkpoints[failedProcess]) - 1, -1}}}
+	return &Line{
+		Cut:   t.CurrentCut(),
+		Steps: []Rollback{{failedProcess, len(t.checkpoints[failedProcess]) - 1, -1}},
+	}
 }
 
 // simulateCommunicationInducedCheckpoints simulates communication-induced checkpointing (D.
@@ -75,40 +88,48 @@ func (t *Trace) recoveryLineWithMessageLogging(failedProcess int) *Line {
 // index. A receiver with a lower index first takes a checkpoint and adopts that index. Checkpoints
 // with the same index therefore form a consistent cut.
 func (t *Trace) simulateCommunicationInducedCheckpoints() *Protocol {
-	next := t.cloneWithoutEvents()
-	counts, carried := make([]int, len(t.Processes)), make([]int, len(t.Messages))
-	p := &Protocol{
-		Name: "checkpoints forced by messages", Trace: next,
-		About: "each message carries its sender's count of checkpoints, and a receiver that is behind takes a checkpoint first",
+	simulated := t.cloneWithoutEvents()
+	counts := make([]int, len(t.Processes)) // the checkpoint index of each process
+	carried := make([]int, len(t.Messages)) // the checkpoint index that each message carries
+	protocol := &Protocol{
+		Name:  "checkpoints forced by messages",
+		Trace: simulated,
+		About: "each message carries its sender's count of checkpoints, " +
+			"and a receiver that is behind takes a checkpoint first",
 	}
-	for _, e := range t.Events {
-		switch e.Kind {
+
+	for _, event := range t.Events {
+		switch event.Kind {
 		case Checkpoint:
-			counts[e.Process]++
-			p.Cost.Checkpoints++
+			counts[event.Process]++
+			protocol.Cost.Checkpoints++
 		case Send:
-			carried[e.Message] = counts[e.Process]
-			p.Cost.Piggyback += 8
+			carried[event.Message] = counts[event.Process]
+			protocol.Cost.Piggyback += 8
 		case Receive:
-			if c := carried[e.Message]; c > counts[e.Process] {
-				counts[e.Process] = c
-				next.addEvent(Event{Checkpoint, e.Process, 0})
-				p.Cost.Checkpoints++
-				p.Cost.Forced++
+			if senderCount := carried[event.Message]; senderCount > counts[event.Process] {
+				counts[event.Process] = senderCount
+				simulated.addEvent(Event{Checkpoint, event.Process, 0})
+				protocol.Cost.Checkpoints++
+				protocol.Cost.Forced++
 			}
 		}
-		next.copyEvent(e)
+		simulated.copyEvent(event)
 	}
-	return p
+	return protocol
 }
 
 // cloneWithoutEvents returns a trace with the same processes and messages, but no events.
 func (t *Trace) cloneWithoutEvents() *Trace {
-	next := &Trace{Processes: t.Processes, Messages: slices.Clone(t.Messages), local: make([][]Event, len(t.Processes))}
-	for range t.Processes {
-		next.checkpoints = append(next.checkpoints, []int{0})
+	clone := &Trace{
+		Processes: t.Processes,
+		Messages:  slices.Clone(t.Messages),
+		local:     make([][]Event, len(t.Processes)),
 	}
-	return next
+	for range t.Processes {
+		clone.checkpoints = append(clone.checkpoints, []int{0})
+	}
+	return clone
 }
 
 // copyEvent appends an event from another trace. Message indexes are preserved.

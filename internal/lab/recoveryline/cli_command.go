@@ -27,17 +27,18 @@ type options struct {
 }
 
 // Run implements the "fs recoveryline" command and returns its exit code.
-func Run(_ context.Context, e *cli.Env, args []string) int {
-	var o options
-	set := pflag.NewFlagSet("recoveryline", pflag.ContinueOnError)
-	set.SetOutput(e.Stderr)
-	set.SortFlags = false
-	set.StringVar(&o.example, "example", "", "use a built-in trace: "+strings.Join(exampleTraceNames(), ", "))
-	set.StringVar(&o.failed, "fails", "", "analyze only a failure of `PROCESS`")
-	set.StringVar(&o.page, "html", "", "write an HTML page with diagrams to this `FILE`")
-	set.BoolVar(&o.json, "json", false, "print JSON")
-	set.Usage = func() {
-		fmt.Fprintf(e.Stdout, `Usage: fs recoveryline [flags] [TRACE]
+func Run(_ context.Context, env *cli.Env, args []string) int {
+	var opts options
+	flags := pflag.NewFlagSet("recoveryline", pflag.ContinueOnError)
+	flags.SetOutput(env.Stderr)
+	flags.SortFlags = false
+	flags.StringVar(&opts.example, "example", "",
+		"use a built-in trace: "+strings.Join(exampleTraceNames(), ", "))
+	flags.StringVar(&opts.failed, "fails", "", "analyze only a failure of `PROCESS`")
+	flags.StringVar(&opts.page, "html", "", "write an HTML page with diagrams to this `FILE`")
+	flags.BoolVar(&opts.json, "json", false, "print JSON")
+	flags.Usage = func() {
+		fmt.Fprintf(env.Stdout, `Usage: fs recoveryline [flags] [TRACE]
 
 Finds the state to which processes can roll back consistently after one fails, and what
 message logging, coordinated and forced checkpoints would cost and save. TRACE is a file,
@@ -47,21 +48,25 @@ or - for standard input, with a line for each event:
   P2 receives m1
   P2 works
 
-%s`, set.FlagUsages())
+%s`, flags.FlagUsages())
 	}
-	if err := set.Parse(args); err != nil {
+
+	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, pflag.ErrHelp) {
 			return 0
 		}
-		fmt.Fprintf(e.Stderr, "recoveryline: %v\n", cli.AddFlagSuggestion(set, err))
+		fmt.Fprintf(env.Stderr, "recoveryline: %v\n", cli.AddFlagSuggestion(flags, err))
 		return cli.ExitUsage
 	}
-	if set.NArg() > 1 || (set.NArg() == 1) == (o.example != "") {
-		fmt.Fprintln(e.Stderr, "recoveryline: give one trace, or choose one with --example; see fs recoveryline --help")
+	hasTrace, hasExample := flags.NArg() == 1, opts.example != ""
+	if flags.NArg() > 1 || hasTrace == hasExample {
+		fmt.Fprintln(env.Stderr,
+			"recoveryline: give one trace, or choose one with --example; see fs recoveryline --help")
 		return cli.ExitUsage
 	}
-	if err := o.analyzeTraceFile(e, set.Arg(0)); err != nil {
-		fmt.Fprintf(e.Stderr, "recoveryline: %v\n", err)
+
+	if err := opts.analyzeTraceFile(env, flags.Arg(0)); err != nil {
+		fmt.Fprintf(env.Stderr, "recoveryline: %v\n", err)
 		return cli.ExitFailed
 	}
 	return 0
@@ -75,48 +80,52 @@ func exampleTraceNames() (all []string) {
 	return all
 }
 
-func (o *options) analyzeTraceFile(e *cli.Env, file string) error {
-	name, in, err := o.openTrace(e, file)
+func (o *options) analyzeTraceFile(env *cli.Env, file string) error {
+	name, in, err := o.openTrace(env, file)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
+
 	trace, err := Parse(in)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	a, err := Analyze(trace, o.failed)
+	analysis, err := Analyze(trace, o.failed)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+
 	if o.page != "" {
 		var page bytes.Buffer
-		if err := a.WriteHTML(&page, "The recovery line of "+name); err != nil {
+		if err := analysis.WriteHTML(&page, "The recovery line of "+name); err != nil {
 			return err
 		}
-		if err := os.WriteFile(e.LocalPath(o.page), page.Bytes(), 0o666); err != nil {
+		if err := os.WriteFile(env.LocalPath(o.page), page.Bytes(), 0o666); err != nil {
 			return err
 		}
 	}
+
 	if o.json {
-		enc := plainjson.NewEncoder(e.Stdout)
+		enc := plainjson.NewEncoder(env.Stdout)
 		enc.SetIndent("", "  ")
-		return enc.Encode(a)
+		return enc.Encode(analysis)
 	}
-	return a.WriteText(e.Stdout)
+	return analysis.WriteText(env.Stdout)
 }
 
-func (o *options) openTrace(e *cli.Env, file string) (string, io.ReadCloser, error) {
+func (o *options) openTrace(env *cli.Env, file string) (string, io.ReadCloser, error) {
 	switch {
 	case o.example != "":
 		f, err := examples.Open("examples/" + o.example + ".trace")
 		if err != nil {
-			return "", nil, fmt.Errorf("unknown example %s: want one of %s", o.example, strings.Join(exampleTraceNames(), ", "))
+			return "", nil, fmt.Errorf("unknown example %s: want one of %s",
+				o.example, strings.Join(exampleTraceNames(), ", "))
 		}
 		return o.example, f, nil
 	case file == "-":
-		return "standard input", io.NopCloser(e.Stdin), nil
+		return "standard input", io.NopCloser(env.Stdin), nil
 	}
-	f, err := os.Open(e.LocalPath(file))
+	f, err := os.Open(env.LocalPath(file))
 	return filepath.Base(file), f, err
 }

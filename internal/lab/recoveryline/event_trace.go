@@ -65,18 +65,18 @@ func newTraceBuilder() *traceBuilder {
 }
 
 func (b *traceBuilder) processIndex(name string) (int, error) {
-	p, ok := b.processes[name]
+	index, ok := b.processes[name]
 	if !ok {
-		p = len(b.t.Processes)
-		if p == MaxProcesses {
+		index = len(b.t.Processes)
+		if index == MaxProcesses {
 			return 0, fmt.Errorf("more than %d processes", MaxProcesses)
 		}
-		b.processes[name] = p
+		b.processes[name] = index
 		b.t.Processes = append(b.t.Processes, name)
 		b.t.local = append(b.t.local, nil)
 		b.t.checkpoints = append(b.t.checkpoints, []int{0})
 	}
-	return p, nil
+	return index, nil
 }
 
 func (t *Trace) addEvent(e Event) {
@@ -110,43 +110,47 @@ func (t *Trace) addReceive(msgIndex int) {
 //
 // The initial state of each process is an implicit checkpoint. Errors include the line number.
 func Parse(r io.Reader) (*Trace, error) {
-	b := newTraceBuilder()
-	closed := false
+	builder := newTraceBuilder()
+	onlyDeclared := false
 	lines := bufio.NewScanner(r)
-	for n := 1; lines.Scan(); n++ {
+	for lineNumber := 1; lines.Scan(); lineNumber++ {
 		text, _, _ := strings.Cut(lines.Text(), "#")
 		words := strings.Fields(text)
 		if len(words) == 0 {
 			continue
 		}
-		err := error(nil)
+
+		var err error
 		switch {
-		case words[0] == "processes" && len(b.t.Processes) == 0:
-			closed = true
-			err = b.declareProcesses(words[1:])
-		case len(b.t.Events) == MaxEvents:
+		case words[0] == "processes" && len(builder.t.Processes) == 0:
+			onlyDeclared = true
+			err = builder.declareProcesses(words[1:])
+		case len(builder.t.Events) == MaxEvents:
 			err = fmt.Errorf("more than %d events", MaxEvents)
 		default:
-			err = b.parseEvent(words, closed)
+			err = builder.parseEvent(words, onlyDeclared)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", n, err)
+			return nil, fmt.Errorf("line %d: %w", lineNumber, err)
 		}
 	}
 	if err := lines.Err(); err != nil {
 		return nil, err
 	}
-	if len(b.t.Events) == 0 {
+
+	if len(builder.t.Events) == 0 {
 		return nil, fmt.Errorf("no events: a line looks like `P1 sends m1 to P2`")
 	}
-	return b.t, nil
+	return builder.t, nil
 }
 
 func (b *traceBuilder) declareProcesses(names []string) error {
 	for i, name := range names {
-		if p, err := b.processIndex(name); err != nil {
+		index, err := b.processIndex(name)
+		if err != nil {
 			return err
-		} else if p != i {
+		}
+		if index != i {
 			return fmt.Errorf("process %s is listed twice", name)
 		}
 	}
@@ -154,59 +158,68 @@ func (b *traceBuilder) declareProcesses(names []string) error {
 }
 
 func (b *traceBuilder) parseEvent(words []string, onlyDeclared bool) error {
-	known := func(name string) (int, error) {
+	lookUp := func(name string) (int, error) {
 		if _, ok := b.processes[name]; onlyDeclared && !ok {
-			return 0, fmt.Errorf("unknown process %s: the first line lists %s", name, strings.Join(b.t.Processes, ", "))
+			return 0, fmt.Errorf("unknown process %s: the first line lists %s",
+				name, strings.Join(b.t.Processes, ", "))
 		}
 		return b.processIndex(name)
 	}
-	p, err := known(words[0])
+	process, err := lookUp(words[0])
 	if err != nil {
 		return err
 	}
+
 	rest := words[1:]
 	switch {
 	case len(rest) == 1 && rest[0] == "checkpoint":
-		b.t.addEvent(Event{Checkpoint, p, 0})
+		b.t.addEvent(Event{Checkpoint, process, 0})
 	case len(rest) == 1 && rest[0] == "works":
-		b.t.addEvent(Event{Step, p, 0})
+		b.t.addEvent(Event{Step, process, 0})
 	case len(rest) == 2 && rest[0] == "receives":
-		return b.parseReceive(p, rest[1])
+		return b.parseReceive(process, rest[1])
 	case (len(rest) == 4 || len(rest) == 5) && rest[0] == "sends" && rest[2] == "to":
-		m := Message{Name: rest[1], From: p}
+		msg := Message{Name: rest[1], From: process}
 		if len(rest) == 5 {
-			if m.Bytes, err = strconv.ParseInt(rest[4], 10, 64); err != nil || m.Bytes < 0 {
+			msg.Bytes, err = strconv.ParseInt(rest[4], 10, 64)
+			if err != nil || msg.Bytes < 0 {
 				return fmt.Errorf("%s is not a number of bytes", rest[4])
 			}
 		}
-		if _, ok := b.messages[m.Name]; ok {
-			return fmt.Errorf("message %s is sent a second time: give each message a unique name", m.Name)
+
+		if _, ok := b.messages[msg.Name]; ok {
+			return fmt.Errorf("message %s is sent a second time: give each message a unique name", msg.Name)
 		}
-		if m.To, err = known(rest[3]); err != nil {
+		if msg.To, err = lookUp(rest[3]); err != nil {
 			return err
 		}
-		if m.To == p {
-			return fmt.Errorf("%s sends %s to itself", words[0], m.Name)
+		if msg.To == process {
+			return fmt.Errorf("%s sends %s to itself", words[0], msg.Name)
 		}
-		b.messages[m.Name] = b.t.addSend(m)
+		b.messages[msg.Name] = b.t.addSend(msg)
 	default:
-		return fmt.Errorf("%q is not an event: write checkpoint, works, receives MESSAGE, or sends MESSAGE to PROCESS [BYTES]", strings.Join(rest, " "))
+		return fmt.Errorf("%q is not an event: "+
+			"write checkpoint, works, receives MESSAGE, or sends MESSAGE to PROCESS [BYTES]",
+			strings.Join(rest, " "))
 	}
 	return nil
 }
 
 func (b *traceBuilder) parseReceive(process int, msgName string) error {
-	m, ok := b.messages[msgName]
+	msgIndex, ok := b.messages[msgName]
 	if !ok {
 		return fmt.Errorf("%s receives %s before it is sent", b.t.Processes[process], msgName)
 	}
-	switch msg := b.t.Messages[m]; {
+
+	switch msg := b.t.Messages[msgIndex]; {
 	case msg.To != process:
-		return fmt.Errorf("%s receives %s, which was sent to %s", b.t.Processes[process], msgName, b.t.Processes[msg.To])
+		return fmt.Errorf("%s receives %s, which was sent to %s",
+			b.t.Processes[process], msgName, b.t.Processes[msg.To])
 	case msg.Received >= 0:
 		return fmt.Errorf("%s receives %s a second time", b.t.Processes[process], msgName)
 	}
-	b.t.addReceive(m)
+
+	b.t.addReceive(msgIndex)
 	return nil
 }
 
@@ -214,24 +227,26 @@ func (b *traceBuilder) parseReceive(process int, msgName string) error {
 func (t *Trace) WriteTo(w io.Writer) (int64, error) {
 	out := &strings.Builder{}
 	fmt.Fprintf(out, "processes %s\n", strings.Join(t.Processes, " "))
-	for _, e := range t.Events {
-		out.WriteString(t.Processes[e.Process])
-		switch e.Kind {
+
+	for _, event := range t.Events {
+		out.WriteString(t.Processes[event.Process])
+		switch event.Kind {
 		case Step:
 			out.WriteString(" works")
 		case Checkpoint:
 			out.WriteString(" checkpoint")
 		case Receive:
-			out.WriteString(" receives " + t.Messages[e.Message].Name)
+			out.WriteString(" receives " + t.Messages[event.Message].Name)
 		case Send:
-			m := t.Messages[e.Message]
-			fmt.Fprintf(out, " sends %s to %s", m.Name, t.Processes[m.To])
-			if m.Bytes > 0 {
-				fmt.Fprintf(out, " %d", m.Bytes)
+			msg := t.Messages[event.Message]
+			fmt.Fprintf(out, " sends %s to %s", msg.Name, t.Processes[msg.To])
+			if msg.Bytes > 0 {
+				fmt.Fprintf(out, " %d", msg.Bytes)
 			}
 		}
 		out.WriteByte('\n')
 	}
+
 	n, err := io.WriteString(w, out.String())
 	return int64(n), err
 }

@@ -15,7 +15,7 @@ type Analysis struct {
 	Events    int              `json:"events"` // number of events, excluding checkpoints
 	Messages  int              `json:"messages"`
 	Failures  []Failure        `json:"failures"`
-	Cuts      []CutResult      `json:"cuts,omitempty"` // every checkpoint combination; nil if more than maxCuts
+	Cuts      []CutResult      `json:"cuts,omitempty"` // all combinations; nil if more than maxCuts
 	CutCount  float64          `json:"cutCount"`
 	Protocols []ProtocolResult `json:"protocols"`
 	trace     *Trace
@@ -61,31 +61,41 @@ type ProtocolResult struct {
 // is empty, it analyzes the failure of each process in turn.
 func Analyze(t *Trace, failed string) (*Analysis, error) {
 	protocols := t.SimulateCheckpointProtocols()
-	a := &Analysis{Processes: t.Processes, Events: len(t.Events) - protocols[0].Cost.Checkpoints, Messages: len(t.Messages), trace: t}
-	if failed != "" && !slices.Contains(t.Processes, failed) {
-		return nil, fmt.Errorf("no process %s in the trace: it has %s", failed, strings.Join(t.Processes, ", "))
+	analysis := &Analysis{
+		Processes: t.Processes,
+		Events:    len(t.Events) - protocols[0].Cost.Checkpoints,
+		Messages:  len(t.Messages),
+		trace:     t,
 	}
+	if failed != "" && !slices.Contains(t.Processes, failed) {
+		return nil, fmt.Errorf("no process %s in the trace: it has %s",
+			failed, strings.Join(t.Processes, ", "))
+	}
+
 	for p, name := range t.Processes {
 		if failed == "" || failed == name {
-			a.analyzeFailure(p)
+			analysis.analyzeFailure(p)
 		}
 	}
-	a.checkCutsForConsistency()
-	for _, p := range protocols {
-		v := ProtocolResult{Name: p.Name, About: p.About, Cost: p.Cost}
-		for f := range t.Processes {
-			line := p.RecoveryLine(f)
-			v.MeanLost += float64(line.EventsLost) / float64(len(t.Processes))
-			v.MaxLost, v.MaxRolledBack = max(v.MaxLost, line.EventsLost), max(v.MaxRolledBack, line.OthersRolledBack)
+	analysis.checkCutsForConsistency()
+
+	// A protocol is compared over the failures of all processes, even if only one was named.
+	for _, protocol := range protocols {
+		summary := ProtocolResult{Name: protocol.Name, About: protocol.About, Cost: protocol.Cost}
+		for failedProcess := range t.Processes {
+			line := protocol.RecoveryLine(failedProcess)
+			summary.MeanLost += float64(line.EventsLost) / float64(len(t.Processes))
+			summary.MaxLost = max(summary.MaxLost, line.EventsLost)
+			summary.MaxRolledBack = max(summary.MaxRolledBack, line.OthersRolledBack)
 		}
-		a.Protocols = append(a.Protocols, v)
+		analysis.Protocols = append(analysis.Protocols, summary)
 	}
-	return a, nil
+	return analysis, nil
 }
 
 func (a *Analysis) analyzeFailure(failedProcess int) {
 	t, line := a.trace, a.trace.RecoveryLine(failedProcess)
-	f := Failure{
+	failure := Failure{
 		Process:            t.Processes[failedProcess],
 		EventsLost:         line.EventsLost,
 		OthersRolledBack:   line.OthersRolledBack,
@@ -93,30 +103,34 @@ func (a *Analysis) analyzeFailure(failedProcess int) {
 		DominoEffect:       line.DominoEffect,
 		MessagesToResend:   len(t.InTransitMessages(line.Cut)),
 	}
-	for q, at := range line.Cut {
-		place := RestartPoint{t.Processes[q], -1}
-		if at < len(t.local[q]) || q == failedProcess {
-			place.Checkpoint, _ = slices.BinarySearch(t.checkpoints[q], at)
+
+	for process, at := range line.Cut {
+		restart := RestartPoint{t.Processes[process], -1}
+		if at < len(t.local[process]) || process == failedProcess {
+			restart.Checkpoint, _ = slices.BinarySearch(t.checkpoints[process], at)
 		}
-		f.Line = append(f.Line, place)
+		failure.Line = append(failure.Line, restart)
 	}
-	for _, s := range line.Steps {
-		f.Explanations = append(f.Explanations, t.describeRollback(s))
+	for _, step := range line.Steps {
+		failure.Explanations = append(failure.Explanations, t.describeRollback(step))
 	}
-	a.Failures = append(a.Failures, f)
+
+	a.Failures = append(a.Failures, failure)
 	a.lines = append(a.lines, line)
 }
 
-func (t *Trace) describeRollback(s Rollback) string {
-	where := fmt.Sprintf("rolls back to its checkpoint %d", s.Checkpoint)
-	if s.Checkpoint == 0 {
+func (t *Trace) describeRollback(step Rollback) string {
+	where := fmt.Sprintf("rolls back to its checkpoint %d", step.Checkpoint)
+	if step.Checkpoint == 0 {
 		where = "rolls back to its initial state"
 	}
-	if s.Message < 0 {
-		return fmt.Sprintf("%s fails and %s.", t.Processes[s.Process], where)
+	if step.Message < 0 {
+		return fmt.Sprintf("%s fails and %s.", t.Processes[step.Process], where)
 	}
-	m, name := t.Messages[s.Message], t.Processes[s.Process]
-	return fmt.Sprintf("%s has received %s, but %s has undone sending it, so %s %s.", name, m.Name, t.Processes[m.From], name, where)
+
+	msg, name := t.Messages[step.Message], t.Processes[step.Process]
+	return fmt.Sprintf("%s has received %s, but %s has undone sending it, so %s %s.",
+		name, msg.Name, t.Processes[msg.From], name, where)
 }
 
 // checkCutsForConsistency checks each combination of checkpoints for consistency, if there are at
@@ -130,25 +144,30 @@ func (a *Analysis) checkCutsForConsistency() {
 	if a.CutCount > maxCuts {
 		return
 	}
-	for n := range int(a.CutCount) {
-		v, cut := CutResult{Checkpoints: make([]int, len(saved))}, make(Cut, len(saved))
+
+	// A combination is a mixed-radix number, with one digit for the checkpoint of each process.
+	for combination := range int(a.CutCount) {
+		checked := CutResult{Checkpoints: make([]int, len(saved))}
+		cut := make(Cut, len(saved))
 		for p := len(saved) - 1; p >= 0; p-- {
-			v.Checkpoints[p] = n % len(saved[p])
-			cut[p] = saved[p][v.Checkpoints[p]]
-			n /= len(saved[p])
+			checked.Checkpoints[p] = combination % len(saved[p])
+			cut[p] = saved[p][checked.Checkpoints[p]]
+			combination /= len(saved[p])
 		}
+
 		orphans := a.trace.OrphanMessages(cut)
-		v.Consistent = len(orphans) == 0
-		if !v.Consistent {
-			v.Why = a.trace.describeOrphanMessages(orphans)
+		checked.Consistent = len(orphans) == 0
+		if !checked.Consistent {
+			checked.Why = a.trace.describeOrphanMessages(orphans)
 		}
-		a.Cuts = append(a.Cuts, v)
+		a.Cuts = append(a.Cuts, checked)
 	}
 }
 
 func (t *Trace) describeOrphanMessages(messages []int) string {
 	m := t.Messages[messages[0]]
-	text := fmt.Sprintf("%s has received %s, which %s has not sent", t.Processes[m.To], m.Name, t.Processes[m.From])
+	text := fmt.Sprintf("%s has received %s, which %s has not sent",
+		t.Processes[m.To], m.Name, t.Processes[m.From])
 	if more := len(messages) - 1; more > 0 {
 		text += fmt.Sprintf(", and %d more", more)
 	}

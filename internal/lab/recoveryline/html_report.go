@@ -20,29 +20,32 @@ func (a *Analysis) WriteHTML(w io.Writer, title string) error {
 	if err != nil {
 		return err
 	}
+
 	var failures, protocols []map[string]any
-	for i, f := range a.Failures {
+	for i, failure := range a.Failures {
 		var diagram strings.Builder
-		a.trace.drawDiagram(&diagram, a.lines[i], "What the failure of "+f.Process+" undoes")
-		shown := min(len(f.Explanations), maxStepsShown)
+		a.trace.drawDiagram(&diagram, a.lines[i], "What the failure of "+failure.Process+" undoes")
+		shown := min(len(failure.Explanations), maxStepsShown)
 		failures = append(failures, map[string]any{
-			"process":   f.Process,
-			"cost":      f.describeLostWork(a.Events),
+			"process":   failure.Process,
+			"cost":      failure.describeLostWork(a.Events),
 			"diagram":   template.HTML(diagram.String()), // the diagram's text is already HTML-escaped
-			"steps":     f.Explanations[:shown],
-			"moreSteps": len(f.Explanations) - shown,
+			"steps":     failure.Explanations[:shown],
+			"moreSteps": len(failure.Explanations) - shown,
 		})
 	}
-	for _, p := range a.Protocols {
+
+	for _, protocol := range a.Protocols {
 		protocols = append(protocols, map[string]any{
-			"name":  p.Name,
-			"about": p.About,
+			"name":  protocol.Name,
+			"about": protocol.About,
 			"numbers": []any{
-				p.Cost.Checkpoints, p.Cost.Forced, p.Cost.Messages, p.Cost.Logged,
-				fmt.Sprintf("%.1f", p.MeanLost), p.MaxLost, p.MaxRolledBack,
+				protocol.Cost.Checkpoints, protocol.Cost.Forced, protocol.Cost.Messages, protocol.Cost.Logged,
+				fmt.Sprintf("%.1f", protocol.MeanLost), protocol.MaxLost, protocol.MaxRolledBack,
 			},
 		})
 	}
+
 	return page.Execute(w, map[string]any{
 		"title":        title,
 		"style":        template.CSS(css),

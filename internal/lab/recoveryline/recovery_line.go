@@ -57,44 +57,52 @@ type Line struct {
 func (t *Trace) RecoveryLine(failedProcess int) *Line {
 	saved := slices.Clone(t.checkpoints)
 	line := &Line{Cut: t.CurrentCut()}
-	rollBack := func(p, before, cause int) {
-		i, ok := slices.BinarySearch(saved[p], before)
+
+	// rollBack restores the latest checkpoint of process that includes at most the given number
+	// of events. cause is the orphan message that forces the rollback, or -1.
+	rollBack := func(process, before, cause int) {
+		i, ok := slices.BinarySearch(saved[process], before)
 		if !ok {
 			i--
 		}
-		line.UselessCheckpoints += len(saved[p]) - 1 - i
-		saved[p] = saved[p][:i+1]
-		line.Cut[p] = saved[p][i]
-		line.Steps = append(line.Steps, Rollback{p, i, cause})
+		line.UselessCheckpoints += len(saved[process]) - 1 - i
+		saved[process] = saved[process][:i+1]
+		line.Cut[process] = saved[process][i]
+		line.Steps = append(line.Steps, Rollback{process, i, cause})
 	}
+
 	// seen[p] is the earliest undone event of process p that has been checked for orphan messages:
 	// messages whose send is rolled back but whose receive is not.
 	seen := t.CurrentCut()
 	rollBack(failedProcess, line.Cut[failedProcess], -1)
 	for next := 0; next < len(line.Steps); next++ {
-		p := line.Steps[next].Process
-		from, to := line.Cut[p], seen[p]
-		seen[p] = from
-		for _, e := range t.local[p][from:to] {
-			if e.Kind != Checkpoint {
+		process := line.Steps[next].Process
+		from, to := line.Cut[process], seen[process]
+		seen[process] = from
+		for _, event := range t.local[process][from:to] {
+			if event.Kind != Checkpoint {
 				line.EventsLost++
 			}
-			if e.Kind != Send {
+			if event.Kind != Send {
 				continue
 			}
-			if m := t.Messages[e.Message]; m.Received >= 0 && m.Received < line.Cut[m.To] {
-				rollBack(m.To, m.Received, e.Message)
+			msg := t.Messages[event.Message]
+			if msg.Received >= 0 && msg.Received < line.Cut[msg.To] {
+				rollBack(msg.To, msg.Received, event.Message)
 			}
 		}
 	}
-	for p, at := range line.Cut {
-		if at == len(t.local[p]) {
+
+	for process, at := range line.Cut {
+		if at == len(t.local[process]) {
 			continue
 		}
-		if p != failedProcess {
+		if process != failedProcess {
 			line.OthersRolledBack++
 		}
-		line.DominoEffect = line.DominoEffect || at == 0 && len(t.checkpoints[p]) > 1
+		if at == 0 && len(t.checkpoints[process]) > 1 {
+			line.DominoEffect = true
+		}
 	}
 	return line
 }

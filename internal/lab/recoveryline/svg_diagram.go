@@ -33,7 +33,15 @@ type diagram struct {
 }
 
 func (t *Trace) drawDiagram(out *strings.Builder, line *Line, label string) {
-	d := &diagram{t: t, out: out, line: line, x: make([][]float64, len(t.Processes)), stepX: minStepX, rowY: 70, boxSize: 11}
+	d := &diagram{
+		t:       t,
+		out:     out,
+		line:    line,
+		x:       make([][]float64, len(t.Processes)),
+		stepX:   minStepX,
+		rowY:    70,
+		boxSize: 11,
+	}
 	hidden := max(0, len(t.Events)-maxDrawnEvents)
 	d.labeled = len(t.Events) <= maxLabeledEvents
 	if d.labeled {
@@ -41,23 +49,20 @@ func (t *Trace) drawDiagram(out *strings.Builder, line *Line, label string) {
 		d.rowY = 100
 		d.boxSize = 17
 	}
+
 	for i, e := range t.Events {
 		d.x[e.Process] = append(d.x[e.Process], leftX+float64(i-hidden+1)*d.stepX)
 	}
 	d.width = leftX + float64(len(t.Events)-hidden+2)*d.stepX
 	height := d.timelineYCoordinate(len(t.Processes)-1) + topY
-	fmt.Fprintf(
-		out,
-		`<svg width="%.0f" height="%.0f" viewBox="0 0 %.0f %.0f" role="img" aria-label="%s">`,
-		d.width,
-		height,
-		d.width,
-		height,
-		html.EscapeString(label),
-	)
-	out.WriteString(
-		`<defs><marker id="head" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto"><path d="M0 0L8 4L0 8z"/></marker></defs>`,
-	)
+
+	fmt.Fprintf(out, `<svg width="%.0f" height="%.0f" viewBox="0 0 %.0f %.0f" role="img" aria-label="%s">`,
+		d.width, height, d.width, height, html.EscapeString(label))
+	out.WriteString(`<defs>` +
+		`<marker id="head" viewBox="0 0 8 8" refX="8" refY="4" ` +
+		`markerWidth="7" markerHeight="7" orient="auto">` +
+		`<path d="M0 0L8 4L0 8z"/></marker></defs>`)
+
 	for p := range t.Processes {
 		d.drawProcess(p)
 	}
@@ -91,9 +96,12 @@ func (d *diagram) cutXCoordinate(cut Cut, p int) float64 {
 func (d *diagram) drawProcess(process int) {
 	y, end := d.timelineYCoordinate(process), d.width-d.stepX
 	if from := d.cutXCoordinate(d.line.Cut, process); from < end {
-		fmt.Fprintf(d.out, `<rect class="gone" x="%.1f" y="%.1f" width="%.1f" height="26"/>`, from, y-13, end-from)
+		fmt.Fprintf(d.out, `<rect class="gone" x="%.1f" y="%.1f" width="%.1f" height="26"/>`,
+			from, y-13, end-from)
 	}
-	fmt.Fprintf(d.out, `<text x="8" y="%.1f">%s</text><line class="process" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`,
+
+	fmt.Fprintf(d.out,
+		`<text x="8" y="%.1f">%s</text><line class="process" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`,
 		y+4, html.EscapeString(truncateName(d.t.Processes[process])), leftX, y, end, y)
 	if process == d.line.Steps[0].Process {
 		fmt.Fprintf(d.out, `<path class="fails" d="M%.1f %.1fl12 12m0 -12l-12 12"/>`, end-6, y-6)
@@ -119,36 +127,45 @@ func (d *diagram) drawCheckpoints(p int) {
 		if x <= leftX {
 			continue
 		}
-		fmt.Fprintf(d.out, `<rect class="checkpoint" x="%.1f" y="%.1f" width="%.0f" height="%.0f"/>`, x-d.boxSize/2, y-d.boxSize/2, d.boxSize, d.boxSize)
+
+		fmt.Fprintf(d.out, `<rect class="checkpoint" x="%.1f" y="%.1f" width="%.0f" height="%.0f"/>`,
+			x-d.boxSize/2, y-d.boxSize/2, d.boxSize, d.boxSize)
 		if d.labeled {
 			fmt.Fprintf(d.out, `<text class="number" x="%.1f" y="%.1f">%d</text>`, x, y+4, number)
 		}
 	}
 }
 
-func (d *diagram) drawMessage(m Message) {
-	from := d.x[m.From][m.Sent]
-	// The message is still in transit, so it has no receive event.
-	x2 := from + d.stepX
-	y1 := d.timelineYCoordinate(m.From)
-	y2 := d.timelineYCoordinate(m.From) + (d.timelineYCoordinate(m.To)-d.timelineYCoordinate(m.From))*0.4
-	class := "message"
-	if m.Received >= 0 {
-		x2, y2 = d.x[m.To][m.Received], d.timelineYCoordinate(m.To)
+func (d *diagram) drawMessage(msg Message) {
+	x1 := d.x[msg.From][msg.Sent]
+	y1 := d.timelineYCoordinate(msg.From)
+
+	// A message in transit has no receive event, so its arrow ends on the way to the receiver.
+	x2 := x1 + d.stepX
+	y2 := y1 + (d.timelineYCoordinate(msg.To)-y1)*0.4
+	if msg.Received >= 0 {
+		x2, y2 = d.x[msg.To][msg.Received], d.timelineYCoordinate(msg.To)
 	}
 	if x2 <= leftX {
 		return
 	}
-	switch sent, received := m.Sent < d.line.Cut[m.From], m.Received >= 0 && m.Received < d.line.Cut[m.To]; {
-	case !sent && d.causesRollback(m):
+
+	class := "message"
+	sent := msg.Sent < d.line.Cut[msg.From]
+	received := msg.Received >= 0 && msg.Received < d.line.Cut[msg.To]
+	switch {
+	case !sent && d.causesRollback(msg):
 		class += " orphan"
 	case !sent || !received:
 		class += " undone"
 	}
-	from = max(from, leftX)
-	fmt.Fprintf(d.out, `<path class="%s" d="M%.1f %.1fL%.1f %.1f"><title>%s</title></path>`, class, from, y1, x2, y2, html.EscapeString(m.Name))
+
+	x1 = max(x1, leftX)
+	fmt.Fprintf(d.out, `<path class="%s" d="M%.1f %.1fL%.1f %.1f"><title>%s</title></path>`,
+		class, x1, y1, x2, y2, html.EscapeString(msg.Name))
 	if d.labeled {
-		fmt.Fprintf(d.out, `<text class="name" x="%.1f" y="%.1f">%s</text>`, (from+x2)/2-6, (y1+y2)/2+4, html.EscapeString(truncateName(m.Name)))
+		fmt.Fprintf(d.out, `<text class="name" x="%.1f" y="%.1f">%s</text>`,
+			(x1+x2)/2-6, (y1+y2)/2+4, html.EscapeString(truncateName(msg.Name)))
 	}
 }
 
@@ -170,16 +187,19 @@ func (d *diagram) drawCut(cssClass string, cut Cut) {
 // drawRollbackSteps draws the cut after each rollback step, and the step's number at the process
 // that rolled back. The last cut is the recovery line, which is drawn separately.
 func (d *diagram) drawRollbackSteps() {
-	now := d.t.CurrentCut()
-	for i, s := range d.line.Steps[:min(maxStepsShown, len(d.line.Steps))] {
-		now[s.Process] = d.t.checkpoints[s.Process][s.Checkpoint]
+	cut := d.t.CurrentCut()
+	for i, step := range d.line.Steps[:min(maxStepsShown, len(d.line.Steps))] {
+		cut[step.Process] = d.t.checkpoints[step.Process][step.Checkpoint]
 		if i < len(d.line.Steps)-1 {
-			d.drawCut("domino", now)
+			d.drawCut("domino", cut)
 		}
-		x, y := d.cutXCoordinate(now, s.Process), d.timelineYCoordinate(s.Process)+24
-		if s.Process == 0 {
+
+		x, y := d.cutXCoordinate(cut, step.Process), d.timelineYCoordinate(step.Process)+24
+		if step.Process == 0 {
 			y -= 48
 		}
-		fmt.Fprintf(d.out, `<circle class="step" cx="%.1f" cy="%.1f" r="8"/><text class="step" x="%.1f" y="%.1f">%d</text>`, x, y, x, y+4, i+1)
+		fmt.Fprintf(d.out,
+			`<circle class="step" cx="%.1f" cy="%.1f" r="8"/><text class="step" x="%.1f" y="%.1f">%d</text>`,
+			x, y, x, y+4, i+1)
 	}
 }

@@ -15,27 +15,34 @@ const maxStepsShown = 12
 // WriteText writes the analysis as plain text.
 func (a *Analysis) WriteText(w io.Writer) error {
 	out := &strings.Builder{}
-	fmt.Fprintf(out, "%d processes, %d messages, %d checkpoints\n", len(a.Processes), a.Messages, a.Protocols[0].Cost.Checkpoints)
-	for _, f := range a.Failures {
-		fmt.Fprintf(out, "\nIf %s fails\n", f.Process)
-		for i, explanation := range f.Explanations {
+	fmt.Fprintf(out, "%d processes, %d messages, %d checkpoints\n",
+		len(a.Processes), a.Messages, a.Protocols[0].Cost.Checkpoints)
+
+	for _, failure := range a.Failures {
+		fmt.Fprintf(out, "\nIf %s fails\n", failure.Process)
+		for i, explanation := range failure.Explanations {
 			if i == maxStepsShown {
-				fmt.Fprintf(out, "  ... %d more steps\n", len(f.Explanations)-i)
+				fmt.Fprintf(out, "  ... %d more steps\n", len(failure.Explanations)-i)
 				break
 			}
 			fmt.Fprintf(out, "  %d. %s\n", i+1, explanation)
 		}
-		fmt.Fprintf(out, "  Recovery line: %s\n  %s\n", f.describeRecoveryLine(), f.describeLostWork(a.Events))
+		fmt.Fprintf(out, "  Recovery line: %s\n  %s\n",
+			failure.describeRecoveryLine(), failure.describeLostWork(a.Events))
 	}
 	a.writeCutConsistencyReport(out)
+
 	fmt.Fprintf(out, "\nThe same trace, with other checkpointing protocols\n")
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "  \tcheckpoints\tforced\textra messages\tlogged\tevents lost, mean\tworst\tothers rolled back")
+	fmt.Fprintln(table,
+		"  \tcheckpoints\tforced\textra messages\tlogged\tevents lost, mean\tworst\tothers rolled back")
 	for _, p := range a.Protocols {
 		fmt.Fprintf(table, "  %s\t%d\t%d\t%d\t%d\t%.1f\t%d\t%d\n",
-			p.Name, p.Cost.Checkpoints, p.Cost.Forced, p.Cost.Messages, p.Cost.Logged, p.MeanLost, p.MaxLost, p.MaxRolledBack)
+			p.Name, p.Cost.Checkpoints, p.Cost.Forced, p.Cost.Messages, p.Cost.Logged,
+			p.MeanLost, p.MaxLost, p.MaxRolledBack)
 	}
 	_ = table.Flush()
+
 	fmt.Fprintf(out, "\n%s\n", a.summarizeCheckpointProtocols())
 	_, err := io.WriteString(w, out.String())
 	return err
@@ -44,14 +51,18 @@ func (a *Analysis) WriteText(w io.Writer) error {
 // summarizeCheckpointProtocols describes how much lost work message logging avoids.
 func (a *Analysis) summarizeCheckpointProtocols() string {
 	independent, logged := &a.Protocols[0], &a.Protocols[1]
-	text := fmt.Sprintf("Without a log, a failure undoes up to %d of %d events. With a log, every\nprocess continues where it was, and the log has %s",
+	text := fmt.Sprintf("Without a log, a failure undoes up to %d of %d events. "+
+		"With a log, every\nprocess continues where it was, and the log has %s",
 		independent.MaxLost, a.Events, pluralize(logged.Cost.Logged, "message", "messages"))
 	if n := logged.Cost.LogBytes; n > 0 {
 		text += " of " + cli.FormatBinarySize(n, "B", 1)
 	}
 	text += "."
+
 	if forced := &a.Protocols[3]; forced.Cost.Forced == 0 && a.Messages > 0 {
-		text += "\nHere no message forces a checkpoint, because no sender had taken more\ncheckpoints than its receiver. So forced checkpoints lose as much as independent ones."
+		text += "\nHere no message forces a checkpoint, " +
+			"because no sender had taken more\ncheckpoints than its receiver. " +
+			"So forced checkpoints lose as much as independent ones."
 	}
 	return text
 }

@@ -23,12 +23,19 @@ func NewRecorder(processes ...string) (*Recorder, error) {
 func (r *Recorder) RecordSend(from, to string, bytes int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p, ok := r.b.processes[from]
-	q, known := r.b.processes[to]
-	if !ok || !known || p == q || r.ended {
+
+	sender, senderKnown := r.b.processes[from]
+	receiver, receiverKnown := r.b.processes[to]
+	if !senderKnown || !receiverKnown || sender == receiver || r.ended {
 		return -1
 	}
-	return r.b.t.addSend(Message{Name: fmt.Sprintf("m%d", len(r.b.t.Messages)+1), From: p, To: q, Bytes: int64(bytes)})
+
+	return r.b.t.addSend(Message{
+		Name:  fmt.Sprintf("m%d", len(r.b.t.Messages)+1),
+		From:  sender,
+		To:    receiver,
+		Bytes: int64(bytes),
+	})
 }
 
 // RecordReceive records the arrival of a message. msgIndex is the result of RecordSend; a negative
