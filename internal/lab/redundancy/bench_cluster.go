@@ -40,7 +40,7 @@ type benchCluster struct {
 	net        slownet.Net
 	nodes      []*machine
 	clients    []*clientMachine
-	reportStep func(format string, args ...any) // reports the current benchmark step to the progress display
+	reportStep func(format string, args ...any) // shows the current step on the progress display
 	lagMonitor *lagMonitor
 
 	user string // name of the superuser
@@ -109,7 +109,7 @@ func newBenchCluster(
 	tuning clusterTuning,
 	reportStep func(string, ...any),
 ) (*benchCluster, error) {
-	l := &benchCluster{
+	bc := &benchCluster{
 		cfg:        cfg,
 		tuning:     tuning,
 		scheme:     scheme,
@@ -119,137 +119,170 @@ func newBenchCluster(
 		reportStep: reportStep,
 	}
 	for i := range cfg.Setup.Datanodes {
-		m, err := l.newMachine(i)
+		m, err := bc.newMachine(i)
 		if err != nil {
 			return nil, err
 		}
-		l.nodes = append(l.nodes, m)
+		bc.nodes = append(bc.nodes, m)
 	}
-	quiet := slowfs.New(cfg.FS, nil) // unthrottled: the NameNode's disk is not measured
+
+	nameNodeFS := slowfs.New(cfg.FS, nil) // unthrottled: the NameNode's disk is not measured
 	var err error
-	l.cluster, err = minicluster.New(ctx, minicluster.Config{
-		Dir: l.dir, HTTPPort: -1, Datanodes: cfg.Setup.Datanodes, Racks: cfg.Setup.Racks, Replication: int(l.replicationFactor()), Log: cfg.Log,
+	bc.cluster, err = minicluster.New(ctx, minicluster.Config{
+		Dir:         bc.dir,
+		HTTPPort:    -1,
+		Datanodes:   cfg.Setup.Datanodes,
+		Racks:       cfg.Setup.Racks,
+		Replication: int(bc.replicationFactor()),
+		Log:         cfg.Log,
 		NameNode: func(c *namenode.Config) {
-			c.FS = quiet
-			l.configureNameNode(c)
+			c.FS = nameNodeFS
+			bc.configureNameNode(c)
 		},
-		DataNode: func(i int, c *server.Config) { l.nodes[i].configureDataNode(l, c) },
+		DataNode: func(i int, c *server.Config) { bc.nodes[i].configureDataNode(bc, c) },
 	})
 	if err != nil {
 		return nil, fmt.Errorf("redundancy: %w", err)
 	}
-	l.lagMonitor = newLagMonitor()
-	if err := l.openClients(ctx); err != nil {
-		return nil, errors.Join(err, l.close())
+
+	bc.lagMonitor = newLagMonitor()
+	if err := bc.openClients(ctx); err != nil {
+		return nil, errors.Join(err, bc.close())
 	}
-	return l, nil
+	return bc, nil
 }
 
 // newMachine creates a node's emulated network link and disks, including spares to replace failed
 // disks.
 func (bc *benchCluster) newMachine(nodeIndex int) (*machine, error) {
-	s := &bc.cfg.Setup
-	m := &machine{index: nodeIndex, rack: nodeIndex % s.Racks}
-	m.link = bc.net.AddNode("node"+strconv.Itoa(nodeIndex+1), int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)
+	setup := &bc.cfg.Setup
+	node := &machine{index: nodeIndex, rack: nodeIndex % setup.Racks}
+	node.link = bc.net.AddNode("node"+strconv.Itoa(nodeIndex+1),
+		int64(setup.LinkRate), secondsToDuration(setup.LinkLatency)/2)
+
 	disks := map[string]*slowfs.Disk{}
 	newSlot := func(name string) (*diskSlot, error) {
-		b := &diskSlot{
+		slot := &diskSlot{
 			dir:  path.Join(bc.dir, "node"+strconv.Itoa(nodeIndex+1), name),
-			disk: slowfs.NewDisk(int64(s.DiskRate), secondsToDuration(s.DiskLatency)),
+			disk: slowfs.NewDisk(int64(setup.DiskRate), secondsToDuration(setup.DiskLatency)),
 		}
-		disks[b.dir] = b.disk
-		return b, bc.cfg.FS.MkdirAll(b.dir)
+		disks[slot.dir] = slot.disk
+		return slot, bc.cfg.FS.MkdirAll(slot.dir)
 	}
-	for d := range s.DisksPerNode {
-		b, err := newSlot("disk" + strconv.Itoa(d+1))
+
+	for i := range setup.DisksPerNode {
+		slot, err := newSlot("disk" + strconv.Itoa(i+1))
 		if err != nil {
 			return nil, fmt.Errorf("redundancy: %w", err)
 		}
-		m.disks = append(m.disks, b)
+		node.disks = append(node.disks, slot)
 	}
-	for d := range 4 {
-		b, err := newSlot("new" + strconv.Itoa(d+1))
+	for i := range 4 {
+		slot, err := newSlot("new" + strconv.Itoa(i+1))
 		if err != nil {
 			return nil, fmt.Errorf("redundancy: %w", err)
 		}
-		m.spare = append(m.spare, b)
+		node.spare = append(node.spare, slot)
 	}
-	m.fs = slowfs.New(bc.cfg.FS, disks)
-	return m, nil
+
+	node.fs = slowfs.New(bc.cfg.FS, disks)
+	return node, nil
 }
 
 // configureNameNode tunes the NameNode to detect failures quickly and to schedule as much repair
 // work as the links can carry.
-func (bc *benchCluster) configureNameNode(c *namenode.Config) {
-	s := &bc.cfg.Setup
-	c.Files.MinBlockSize = 1 << 16
-	c.Files.Defaults.BlockSize = s.BlockBytes
-	c.Files.Defaults.Replication = bc.replicationFactor()
+func (bc *benchCluster) configureNameNode(cfg *namenode.Config) {
+	setup := &bc.cfg.Setup
+	cfg.Files.MinBlockSize = 1 << 16
+	cfg.Files.Defaults.BlockSize = setup.BlockBytes
+	cfg.Files.Defaults.Replication = bc.replicationFactor()
+
+	// Seed by round, so that each round places blocks differently.
+	cfg.Blocks.Seed = setup.Seed + uint64(bc.round)<<32
+
 	heartbeat := bc.cfg.DeadAfter / 40
-	c.Blocks.Seed = s.Seed + uint64(bc.round)<<32 // seed by round, so that each round places blocks differently
-	c.Blocks.Liveness = blockmanager.Liveness{Heartbeat: heartbeat, Recheck: (bc.cfg.DeadAfter - 10*heartbeat) / 2, Stale: bc.cfg.DeadAfter}
-	if !s.Full { // without --full, failed nodes restart and their blocks are not repaired
-		c.Blocks.Liveness.Recheck = time.Hour
-		c.Blocks.Liveness.Stale = time.Hour
+	cfg.Blocks.Liveness = blockmanager.Liveness{
+		Heartbeat: heartbeat,
+		Recheck:   (bc.cfg.DeadAfter - 10*heartbeat) / 2,
+		Stale:     bc.cfg.DeadAfter,
 	}
-	c.Blocks.Repair = blockmanager.RepairConfig{
+	if !setup.Full { // without --full, failed nodes restart and their blocks are not repaired
+		cfg.Blocks.Liveness.Recheck = time.Hour
+		cfg.Blocks.Liveness.Stale = time.Hour
+	}
+
+	cfg.Blocks.Repair = blockmanager.RepairConfig{
 		Interval:       50 * time.Millisecond,
 		WorkMultiplier: 4,
 		MaxStreams:     4,
 		MaxStreamsHard: 8,
 		PendingTimeout: 20 * time.Second,
 	}
-	c.Blocks.Parity = raidgroup.Config{Idle: bc.cfg.parityGroupFillTimeout(), Streams: 2, Retry: 2 * bc.cfg.parityGroupFillTimeout()}
+	cfg.Blocks.Parity = raidgroup.Config{
+		Idle:    bc.cfg.parityGroupFillTimeout(),
+		Streams: 2,
+		Retry:   2 * bc.cfg.parityGroupFillTimeout(),
+	}
 }
 
 // configureDataNode makes a DataNode use m's emulated disks and link.
-func (m *machine) configureDataNode(l *benchCluster, s *server.Config) {
-	s.Listen, s.HTTP = m.link.Listen, "-"
-	c := &s.DataNode
-	c.FS, c.Dial = m.fs, m.link.Dial
-	c.Limits.ScrubBandwidth = -1
+func (m *machine) configureDataNode(bc *benchCluster, serverCfg *server.Config) {
+	serverCfg.Listen, serverCfg.HTTP = m.link.Listen, "-"
+	cfg := &serverCfg.DataNode
+	cfg.FS, cfg.Dial = m.fs, m.link.Dial
+	cfg.Limits.ScrubBandwidth = -1
 	if m.scrub {
-		c.Limits.ScrubBandwidth = 1 << 40 // only the disks limit the scrub rate
+		cfg.Limits.ScrubBandwidth = 1 << 40 // only the disks limit the scrub rate
 	}
-	c.FailedVolumesTolerated = -1
-	c.Volumes, c.Arrays = nil, nil
-	if usesRAIDArrays(l.scheme) {
-		a := datanode.ArrayConfig{Unit: l.tuning.arrayUnit, NoTails: !l.tuning.logsSmallWrites}
-		for _, b := range m.disks {
-			a.Members = append(a.Members, array.Member{Dir: b.dir})
+	cfg.FailedVolumesTolerated = -1
+
+	cfg.Volumes, cfg.Arrays = nil, nil
+	if usesRAIDArrays(bc.scheme) {
+		arrayCfg := datanode.ArrayConfig{Unit: bc.tuning.arrayUnit, NoTails: !bc.tuning.logsSmallWrites}
+		for _, slot := range m.disks {
+			arrayCfg.Members = append(arrayCfg.Members, array.Member{Dir: slot.dir})
 		}
-		c.Arrays = []datanode.ArrayConfig{a}
+		cfg.Arrays = []datanode.ArrayConfig{arrayCfg}
 		return
 	}
-	for _, b := range m.disks {
-		c.Volumes = append(c.Volumes, blockstore.VolumeConfig{Dir: b.dir, NoWAL: !l.tuning.logsSmallWrites})
+	for _, slot := range m.disks {
+		volume := blockstore.VolumeConfig{Dir: slot.dir, NoWAL: !bc.tuning.logsSmallWrites}
+		cfg.Volumes = append(cfg.Volumes, volume)
 	}
 }
 
 // openClients connects the clients and creates the data directory.
 func (bc *benchCluster) openClients(ctx context.Context) error {
-	s := &bc.cfg.Setup
-	st, err := bc.cluster.NameNode().FileInfo(&protocol.Caller{User: "redundancy"}, "/", true)
+	setup := &bc.cfg.Setup
+	root, err := bc.cluster.NameNode().FileInfo(&protocol.Caller{User: "redundancy"}, "/", true)
 	if err != nil {
 		return fmt.Errorf("redundancy: %w", err)
 	}
-	bc.user = st.Owner
-	for i := range s.Clients {
-		at := &clientMachine{link: bc.net.AddNode("client"+strconv.Itoa(i+1), int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)}
-		cfg := client.Config{
-			NameNodes: []string{bc.cluster.RPCAddr()}, User: bc.user, Dial: at.link.Dial,
-			Read:  client.ReadConfig{Attempts: 1, Timeout: 20 * time.Second},
-			Write: client.WriteConfig{Window: 16, BestEffort: true},
+	bc.user = root.Owner
+
+	for i := range setup.Clients {
+		name := "client" + strconv.Itoa(i+1)
+		host := &clientMachine{
+			link: bc.net.AddNode(name, int64(setup.LinkRate), secondsToDuration(setup.LinkLatency)/2),
 		}
-		if at.client, err = client.Open(cfg); err == nil {
+		cfg := client.Config{
+			NameNodes: []string{bc.cluster.RPCAddr()},
+			User:      bc.user,
+			Dial:      host.link.Dial,
+			Read:      client.ReadConfig{Attempts: 1, Timeout: 20 * time.Second},
+			Write:     client.WriteConfig{Window: 16, BestEffort: true},
+		}
+		host.client, err = client.Open(cfg)
+		if err == nil {
 			cfg.Read.Hedge = bc.cfg.Hedge
-			at.hedged, err = client.Open(cfg)
+			host.hedged, err = client.Open(cfg)
 		}
 		if err != nil {
 			return fmt.Errorf("redundancy: %w", err)
 		}
-		bc.clients = append(bc.clients, at)
+		bc.clients = append(bc.clients, host)
 	}
+
 	if err := bc.createDataDir(ctx, bc.clients[0].client); err != nil {
 		return fmt.Errorf("redundancy: %w", err)
 	}
@@ -261,18 +294,25 @@ func (bc *benchCluster) createDataDir(ctx context.Context, c *client.Client) err
 	if err := c.Mkdirs(ctx, dataDir, client.MkdirsOptions{}); err != nil || bc.layout.Data == 1 {
 		return err
 	}
+
 	if !bc.layout.Striped {
-		p, _ := dfs.ParityPolicy(bc.layout.Data) // the parity group size has already been validated
-		return c.SetStoragePolicy(ctx, dataDir, p.Name)
+		policy, _ := dfs.ParityPolicy(bc.layout.Data) // the parity group size has already been validated
+		return c.SetStoragePolicy(ctx, dataDir, policy.Name)
 	}
-	p, err := c.Admin().AddECPolicy(ctx, client.ECPolicy{Codec: dfs.CodecRS, Data: bc.layout.Data, Parity: bc.layout.Spare, CellSize: result.CellBytes})
+
+	policy, err := c.Admin().AddECPolicy(ctx, client.ECPolicy{
+		Codec:    dfs.CodecRS,
+		Data:     bc.layout.Data,
+		Parity:   bc.layout.Spare,
+		CellSize: result.CellBytes,
+	})
 	if err != nil {
 		return err
 	}
-	if err := c.Admin().EnableECPolicy(ctx, p.Name); err != nil {
+	if err := c.Admin().EnableECPolicy(ctx, policy.Name); err != nil {
 		return err
 	}
-	return c.SetECPolicy(ctx, dataDir, p.Name)
+	return c.SetECPolicy(ctx, dataDir, policy.Name)
 }
 
 func (bc *benchCluster) close() error {
@@ -286,13 +326,16 @@ func (bc *benchCluster) close() error {
 
 // newRAIDAdminClient returns a client for the array administration RPCs of DataNode i.
 func (bc *benchCluster) newRAIDAdminClient(i int) *control.ArrayClient {
-	return control.NewArrayClient(control.ClientConfig{Addr: bc.cluster.DataNode(i).RPCAddr().String(), User: bc.user})
+	return control.NewArrayClient(control.ClientConfig{
+		Addr: bc.cluster.DataNode(i).RPCAddr().String(),
+		User: bc.user,
+	})
 }
 
 // nonSpareDisks returns the disks of all nodes, excluding spares.
 func (bc *benchCluster) nonSpareDisks() (all []*slowfs.Disk) {
-	for _, b := range collectDisks(bc.nodes) {
-		all = append(all, b.disk)
+	for _, slot := range collectDisks(bc.nodes) {
+		all = append(all, slot.disk)
 	}
 	return all
 }
@@ -319,8 +362,8 @@ func (bc *benchCluster) isDataOrParityFile(name string) bool {
 
 // storedBytesOnDisks returns the sum of storedBytes over several disks.
 func (bc *benchCluster) storedBytesOnDisks(disks []*diskSlot) (sum int64, err error) {
-	for _, b := range disks {
-		n, err := bc.storedBytes(b)
+	for _, slot := range disks {
+		n, err := bc.storedBytes(slot)
 		if err != nil {
 			return 0, err
 		}
@@ -349,10 +392,11 @@ func walkFiles(fs vfs.FS, dir string, visit func(name string, size int64)) error
 		}
 		return fmt.Errorf("redundancy: %w", err)
 	}
-	for _, e := range entries {
-		name := path.Join(dir, e.Name)
-		if !e.Dir {
-			visit(name, e.Size)
+
+	for _, entry := range entries {
+		name := path.Join(dir, entry.Name)
+		if !entry.Dir {
+			visit(name, entry.Size)
 		} else if err := walkFiles(fs, name, visit); err != nil {
 			return err
 		}

@@ -51,25 +51,34 @@ type Step struct {
 // erasure coding policies.
 func Defaults() result.Setup {
 	return result.Setup{
-		Datanodes: 12, Racks: 6, DisksPerNode: 5,
-		DiskRate: 4e6, DiskLatency: 0.001, LinkRate: 6e6, LinkLatency: 0.0002,
-		DataBytes: 27 << 20, FileBytes: 12 * result.CellBytes, BlockBytes: 2 * result.CellBytes,
-		Parity: 4, Seed: 1, Repeat: 1,
+		Datanodes:    12,
+		Racks:        6,
+		DisksPerNode: 5,
+		DiskRate:     4e6,
+		DiskLatency:  0.001,
+		LinkRate:     6e6,
+		LinkLatency:  0.0002,
+		DataBytes:    27 << 20,
+		FileBytes:    12 * result.CellBytes,
+		BlockBytes:   2 * result.CellBytes,
+		Parity:       4,
+		Seed:         1,
+		Repeat:       1,
 	}
 }
 
 // FullDefaults returns the setup of "fs redundancy --full". It has more data, larger blocks and
 // higher rates, so that unthrottled repairs are limited by bandwidth rather than by latency.
 func FullDefaults() result.Setup {
-	s := Defaults()
-	s.Full = true
-	s.Repeat = 3
-	s.DiskRate *= 2
-	s.LinkRate *= 2
-	s.DataBytes *= 2
-	s.FileBytes *= 2
-	s.BlockBytes *= 4
-	return s
+	setup := Defaults()
+	setup.Full = true
+	setup.Repeat = 3
+	setup.DiskRate *= 2
+	setup.LinkRate *= 2
+	setup.DataBytes *= 2
+	setup.FileBytes *= 2
+	setup.BlockBytes *= 4
+	return setup
 }
 
 // schemes returns the schemes to benchmark.
@@ -78,7 +87,9 @@ func (c *Config) schemes() []result.Scheme {
 		return c.Schemes
 	}
 	return slices.DeleteFunc(result.Schemes(), func(s result.Scheme) bool {
-		return s == result.RAIDBoth && !c.Setup.Full || s == result.RS104 && c.Setup.Datanodes < s.Layout(0).NodesPerStripe()
+		needsFull := s == result.RAIDBoth && !c.Setup.Full
+		tooWide := s == result.RS104 && c.Setup.Datanodes < s.Layout(0).NodesPerStripe()
+		return needsFull || tooWide
 	})
 }
 
@@ -89,9 +100,10 @@ func (c *Config) faults() []result.Fault {
 		return c.Faults
 	}
 	return slices.DeleteFunc(result.Faults(), func(f result.Fault) bool {
-		return !c.Setup.Full && (!f.LosesComponents() || f == result.TwoDisks) ||
-			f == result.TwoNodes && c.Setup.Racks < 2 ||
-			f == result.FourNodes && c.Setup.Datanodes < 4
+		needsFull := !c.Setup.Full && (!f.LosesComponents() || f == result.TwoDisks)
+		tooFewRacks := f == result.TwoNodes && c.Setup.Racks < 2
+		tooFewNodes := f == result.FourNodes && c.Setup.Datanodes < 4
+		return needsFull || tooFewRacks || tooFewNodes
 	})
 }
 
@@ -103,52 +115,59 @@ func (c *Config) Validate() error {
 			errs = append(errs, fmt.Errorf("redundancy: "+format, args...))
 		}
 	}
-	s := c.Setup
+
+	setup := c.Setup
 	need(c.FS != nil && c.Dir != "", "FS and Dir must be set")
-	need(s.Datanodes >= 1 && s.Datanodes <= 100, "%d DataNodes: want 1 to 100", s.Datanodes)
-	need(s.Racks >= 1 && s.Racks <= max(1, s.Datanodes), "%d racks: want 1 to the number of DataNodes, %d", s.Racks, s.Datanodes)
-	need(s.DisksPerNode >= 3 && s.DisksPerNode <= 17, "%d disks in a node: RAID-5 wants 3 to 17", s.DisksPerNode)
-	need(s.Clients >= 0 && s.Clients <= 200, "%d clients: want at most 200", s.Clients)
-	need(s.DiskRate >= 0, "the disks' rate is %.0f bytes/s: want 0 or more", s.DiskRate)
-	need(s.LinkRate >= 0, "the links' rate is %.0f bytes/s: want 0 or more", s.LinkRate)
-	need(s.DiskLatency >= 0 && s.DiskLatency <= 10, "the disks' latency is %v s: want 0 to 10", s.DiskLatency)
-	need(s.LinkLatency >= 0 && s.LinkLatency <= 10, "the links' latency is %v s: want 0 to 10", s.LinkLatency)
-	need(
-		s.BlockBytes >= 1<<16 && s.BlockBytes%dfs.BytesPerChecksum == 0,
+
+	// The emulated hardware.
+	need(setup.Datanodes >= 1 && setup.Datanodes <= 100, "%d DataNodes: want 1 to 100", setup.Datanodes)
+	need(setup.Racks >= 1 && setup.Racks <= max(1, setup.Datanodes),
+		"%d racks: want 1 to the number of DataNodes, %d", setup.Racks, setup.Datanodes)
+	need(setup.DisksPerNode >= 3 && setup.DisksPerNode <= 17,
+		"%d disks in a node: RAID-5 wants 3 to 17", setup.DisksPerNode)
+	need(setup.Clients >= 0 && setup.Clients <= 200, "%d clients: want at most 200", setup.Clients)
+	need(setup.DiskRate >= 0, "the disks' rate is %.0f bytes/s: want 0 or more", setup.DiskRate)
+	need(setup.LinkRate >= 0, "the links' rate is %.0f bytes/s: want 0 or more", setup.LinkRate)
+	need(setup.DiskLatency >= 0 && setup.DiskLatency <= 10,
+		"the disks' latency is %v s: want 0 to 10", setup.DiskLatency)
+	need(setup.LinkLatency >= 0 && setup.LinkLatency <= 10,
+		"the links' latency is %v s: want 0 to 10", setup.LinkLatency)
+
+	// The data set.
+	need(setup.BlockBytes >= 1<<16 && setup.BlockBytes%dfs.BytesPerChecksum == 0,
 		"a block of %d bytes: want at least 65536, in multiples of %d",
-		s.BlockBytes,
-		dfs.BytesPerChecksum,
-	)
-	need(s.FileBytes >= 1 && s.FileBytes <= s.DataBytes, "files of %d bytes: want 1 to all data, %d", s.FileBytes, s.DataBytes)
-	need(
-		s.DataBytes <= 1<<40 && s.DataBytes/max(1, s.FileBytes) <= 100_000,
+		setup.BlockBytes, dfs.BytesPerChecksum)
+	need(setup.FileBytes >= 1 && setup.FileBytes <= setup.DataBytes,
+		"files of %d bytes: want 1 to all data, %d", setup.FileBytes, setup.DataBytes)
+	need(setup.DataBytes <= 1<<40 && setup.DataBytes/max(1, setup.FileBytes) <= 100_000,
 		"%d bytes of data in files of %d: want at most 100000 files and 1 TiB",
-		s.DataBytes,
-		s.FileBytes,
-	)
-	need(
-		s.Parity == 0 || s.Parity >= dfs.MinParityData && s.Parity <= dfs.MaxParityData,
-		"k is %d: RAID-5 wants %d to %d",
-		s.Parity,
-		dfs.MinParityData,
-		dfs.MaxParityData,
-	)
-	need(s.Repeat >= 1 && s.Repeat <= 100, "%d repetitions: want 1 to 100", s.Repeat)
+		setup.DataBytes, setup.FileBytes)
+	need(setup.Parity == 0 || setup.Parity >= dfs.MinParityData && setup.Parity <= dfs.MaxParityData,
+		"k is %d: RAID-5 wants %d to %d", setup.Parity, dfs.MinParityData, dfs.MaxParityData)
+
+	// The repetitions and timeouts.
+	need(setup.Repeat >= 1 && setup.Repeat <= 100, "%d repetitions: want 1 to 100", setup.Repeat)
 	need(c.Hedge >= 0, "Hedge is %v: want 0 or more", c.Hedge)
 	need(c.DeadAfter >= 0, "DeadAfter is %v: want 0 or more", c.DeadAfter)
 	need(c.SettleLimit >= 0, "SettleLimit is %v: want 0 or more", c.SettleLimit)
+
 	schemes := c.schemes()
-	for i, x := range schemes {
-		need(!slices.Contains(schemes[:i], x), "scheme %s is listed twice", x)
-		_, err := result.ParseScheme(string(x))
+	for i, scheme := range schemes {
+		need(!slices.Contains(schemes[:i], scheme), "scheme %s is listed twice", scheme)
+		_, err := result.ParseScheme(string(scheme))
 		need(err == nil, "%v", err)
-		l := x.Layout(cmp.Or(s.Parity, dfs.DefaultParityData))
-		need(s.Datanodes >= l.NodesPerStripe(), "%s needs %d DataNodes, there are %d", x, l.NodesPerStripe(), s.Datanodes)
-		need(!l.Striped || s.BlockBytes%result.CellBytes == 0, "%s needs blocks of whole cells of %d bytes, not of %d bytes", x, result.CellBytes, s.BlockBytes)
+
+		layout := scheme.Layout(cmp.Or(setup.Parity, dfs.DefaultParityData))
+		need(setup.Datanodes >= layout.NodesPerStripe(),
+			"%s needs %d DataNodes, there are %d", scheme, layout.NodesPerStripe(), setup.Datanodes)
+		need(!layout.Striped || setup.BlockBytes%result.CellBytes == 0,
+			"%s needs blocks of whole cells of %d bytes, not of %d bytes",
+			scheme, result.CellBytes, setup.BlockBytes)
 	}
-	for i, x := range c.Faults {
-		need(!slices.Contains(c.Faults[:i], x), "fault %s is listed twice", x)
-		need(slices.Contains(result.Faults(), x), "unknown fault %q: want %v", x, result.Faults())
+
+	for i, fault := range c.Faults {
+		need(!slices.Contains(c.Faults[:i], fault), "fault %s is listed twice", fault)
+		need(slices.Contains(result.Faults(), fault), "unknown fault %q: want %v", fault, result.Faults())
 	}
 	return errors.Join(errs...)
 }
@@ -162,22 +181,26 @@ func (c *Config) applyDefaults() {
 	}
 	c.Schemes = c.schemes()
 	c.Faults = c.faults()
-	s := &c.Setup
-	s.Clients = cmp.Or(s.Clients, (3*s.Datanodes+1)/2)
-	s.Parity = cmp.Or(s.Parity, dfs.DefaultParityData)
-	s.CPUs = runtime.GOMAXPROCS(0)
+
+	setup := &c.Setup
+	setup.Clients = cmp.Or(setup.Clients, (3*setup.Datanodes+1)/2)
+	setup.Parity = cmp.Or(setup.Parity, dfs.DefaultParityData)
+	setup.CPUs = runtime.GOMAXPROCS(0)
+
 	if c.DeadAfter == 0 {
 		// Leave time for a degraded read of all data before a failed DataNode is declared dead.
-		rate := min(s.LinkRate, s.DiskRate*float64(s.DisksPerNode)) * float64(s.Datanodes)
+		rate := min(setup.LinkRate, setup.DiskRate*float64(setup.DisksPerNode)) * float64(setup.Datanodes)
 		c.DeadAfter = 2 * time.Second
 		if rate > 0 {
-			c.DeadAfter = max(c.DeadAfter, time.Second+secondsToDuration(float64(s.DataBytes)/(0.35*rate)))
+			readTime := secondsToDuration(float64(setup.DataBytes) / (0.35 * rate))
+			c.DeadAfter = max(c.DeadAfter, time.Second+readTime)
 		}
 	}
 	c.SettleLimit = cmp.Or(c.SettleLimit, 10*time.Minute)
+
 	if c.Hedge == 0 {
 		c.Hedge = 20 * time.Millisecond
-		for _, rate := range []float64{s.DiskRate, s.LinkRate} {
+		for _, rate := range []float64{setup.DiskRate, setup.LinkRate} {
 			if rate > 0 {
 				c.Hedge = max(c.Hedge, secondsToDuration(6*ioSize/rate))
 			}

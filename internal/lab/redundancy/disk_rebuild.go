@@ -15,40 +15,43 @@ func (bc *benchCluster) measureDiskRebuild(ctx context.Context) (result.Repair, 
 	if bc.scheme == result.None {
 		return result.Repair{}, nil
 	}
-	m, diskIndex, err := bc.findAverageDisk()
+	node, diskIndex, err := bc.findAverageDisk()
 	if err != nil {
 		return result.Repair{}, err
 	}
+
 	bc.reportStep("rebuilding a disk")
-	r := result.FaultResult{Title: result.Disk.Title()}
-	victim := m.disks[diskIndex]
+	res := result.FaultResult{Title: result.Disk.Title()}
+	victim := node.disks[diskIndex]
 	if usesRAIDArrays(bc.scheme) {
 		victim.disk.Unplug()
 		bc.scaleAllRates(result.RebuildShare)
 		defer bc.scaleAllRates(1)
-		spare, err := bc.replaceFailedRAIDDisk(ctx, m, diskIndex)
+		spare, err := bc.replaceFailedRAIDDisk(ctx, node, diskIndex)
 		if err == nil {
-			err = bc.measureRepair(ctx, []*diskSlot{spare}, 0, false, &r)
+			err = bc.measureRepair(ctx, []*diskSlot{spare}, 0, false, &res)
 		}
-		return r.Repair, err
+		return res.Repair, err
 	}
+
 	bc.scaleAllRates(result.RebuildShare)
-	_, err = bc.failAndRepairDisk(ctx, m, diskIndex, &r, func() error { return nil })
+	_, err = bc.failAndRepairDisk(ctx, node, diskIndex, &res, func() error { return nil })
 	bc.scaleAllRates(1)
 	if err != nil {
-		return r.Repair, err
+		return res.Repair, err
 	}
-	return r.Repair, bc.reinsertFailedDisk(ctx, m, victim)
+	return res.Repair, bc.reinsertFailedDisk(ctx, node, victim)
 }
 
 // findAverageDisk returns the nonempty disk whose stored bytes are closest to the mean of all
 // disks.
-func (bc *benchCluster) findAverageDisk() (m *machine, diskIndex int, err error) {
+func (bc *benchCluster) findAverageDisk() (average *machine, diskIndex int, err error) {
 	total, err := bc.storedBytesOnNodes(bc.nodes)
 	if err != nil {
 		return nil, 0, err
 	}
 	mean := float64(total) / float64(len(collectDisks(bc.nodes)))
+
 	closest := math.Inf(1)
 	for _, node := range bc.nodes {
 		for i, disk := range node.disks {
@@ -56,34 +59,36 @@ func (bc *benchCluster) findAverageDisk() (m *machine, diskIndex int, err error)
 			if err != nil {
 				return nil, 0, err
 			}
-			if distance := math.Abs(float64(stored) - mean); stored > 0 && distance < closest {
+			distance := math.Abs(float64(stored) - mean)
+			if stored > 0 && distance < closest {
 				closest = distance
-				m, diskIndex = node, i
+				average, diskIndex = node, i
 			}
 		}
 	}
-	return m, diskIndex, nil
+	return average, diskIndex, nil
 }
 
 // scaleAllRates sets every disk and link to factor times its configured rate. A factor of 0 removes
 // the limits.
 func (bc *benchCluster) scaleAllRates(factor float64) {
-	s := &bc.cfg.Setup
-	diskRate, linkRate := int64(math.Ceil(s.DiskRate*factor)), int64(math.Ceil(s.LinkRate*factor))
-	diskLatency, linkLatency := secondsToDuration(s.DiskLatency), secondsToDuration(s.LinkLatency)/2
+	setup := &bc.cfg.Setup
+	diskRate, linkRate := int64(math.Ceil(setup.DiskRate*factor)), int64(math.Ceil(setup.LinkRate*factor))
+	diskLatency, linkLatency := secondsToDuration(setup.DiskLatency), secondsToDuration(setup.LinkLatency)/2
 	if factor == 0 {
 		diskLatency, linkLatency = 0, 0
 	}
-	for _, m := range bc.nodes {
-		m.link.SetLimits(linkRate, linkLatency)
-		for _, d := range m.disks {
-			d.disk.SetLimits(diskRate, diskLatency)
+
+	for _, node := range bc.nodes {
+		node.link.SetLimits(linkRate, linkLatency)
+		for _, slot := range node.disks {
+			slot.disk.SetLimits(diskRate, diskLatency)
 		}
-		for _, d := range m.spare {
-			d.disk.SetLimits(diskRate, diskLatency)
+		for _, slot := range node.spare {
+			slot.disk.SetLimits(diskRate, diskLatency)
 		}
 	}
-	for _, c := range bc.clients {
-		c.link.SetLimits(linkRate, linkLatency)
+	for _, host := range bc.clients {
+		host.link.SetLimits(linkRate, linkLatency)
 	}
 }

@@ -15,67 +15,73 @@ import (
 )
 
 // injectAndMeasureFault injects a fault, measures its effects, and restores the cluster's health.
-func (bc *benchCluster) injectAndMeasureFault(ctx context.Context, f result.Fault) (result.FaultResult, error) {
-	r := result.FaultResult{Fault: f, Title: f.Title()}
-	s := bc.blockStats()
-	bc.missing, bc.lost = s.Blocks.Missing, s.Parity.Lost
+func (bc *benchCluster) injectAndMeasureFault(
+	ctx context.Context,
+	fault result.Fault,
+) (result.FaultResult, error) {
+	res := result.FaultResult{Fault: fault, Title: fault.Title()}
+	stats := bc.blockStats()
+	bc.missing, bc.lost = stats.Blocks.Missing, stats.Parity.Lost
+
 	var err error
 	needsRepair := true
-	switch f {
+	switch fault {
 	case result.SlowNode:
-		err = bc.measureSlowNode(ctx, &r)
+		err = bc.measureSlowNode(ctx, &res)
 	case result.Corruption:
-		err = bc.measureCorruptionRepair(ctx, &r)
+		err = bc.measureCorruptionRepair(ctx, &res)
 	case result.Disk:
 		if bc.cfg.Setup.Full {
-			err = bc.measureDiskFailure(ctx, &r)
+			err = bc.measureDiskFailure(ctx, &res)
 		} else {
-			err = bc.measureLossFromFailedDisks(ctx, 1, &r)
+			err = bc.measureLossFromFailedDisks(ctx, 1, &res)
 		}
 	case result.TwoDisks:
-		err = bc.measureLossFromFailedDisks(ctx, 2, &r)
+		err = bc.measureLossFromFailedDisks(ctx, 2, &res)
 	case result.Node, result.TwoNodes, result.FourNodes, result.Rack:
-		err = bc.measureNodeFailure(ctx, f, &r)
+		err = bc.measureNodeFailure(ctx, fault, &res)
 		needsRepair = bc.cfg.Setup.Full // without --full, the nodes restart before any repair
 	}
+
 	if err == nil && needsRepair {
 		err = bc.restoreClusterAfterFault(ctx)
 	}
 	if err != nil {
-		err = fmt.Errorf("%s: %w", f, err)
+		err = fmt.Errorf("%s: %w", fault, err)
 	}
-	return r, err
+	return res, err
 }
 
 // measureDegradedRead reads all data immediately after a fault. Without --full, most faults need
 // only the amount of lost data, so it reads without rate limits and records no throughput.
-func (bc *benchCluster) measureDegradedRead(ctx context.Context, r *result.FaultResult) (err error) {
-	bc.reportStep("reading with %s", r.Title)
-	if !bc.cfg.Setup.Full && (r.Fault != bc.scheme.DegradingFault() || bc.scheme == result.None) {
+func (bc *benchCluster) measureDegradedRead(ctx context.Context, res *result.FaultResult) (err error) {
+	bc.reportStep("reading with %s", res.Title)
+	if !bc.cfg.Setup.Full && (res.Fault != bc.scheme.DegradingFault() || bc.scheme == result.None) {
 		bc.scaleAllRates(0)
 		defer bc.scaleAllRates(1)
-		_, r.Survived, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{})
+		_, res.Survived, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{})
 		return err
 	}
-	r.Read, r.Survived, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{})
+	res.Read, res.Survived, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{})
 	return err
 }
 
 // measureDegradedWrite measures writes while the failed disk or node is still missing.
-func (bc *benchCluster) measureDegradedWrite(ctx context.Context, r *result.FaultResult) (err error) {
-	bc.reportStep("writing with %s", r.Title)
-	r.Write, err = bc.measureTempFileWrites(ctx)
+func (bc *benchCluster) measureDegradedWrite(ctx context.Context, res *result.FaultResult) (err error) {
+	bc.reportStep("writing with %s", res.Title)
+	res.Write, err = bc.measureTempFileWrites(ctx)
 	return err
 }
 
 // measureTempFileWrites measures the writing of extra files and then deletes them.
 func (bc *benchCluster) measureTempFileWrites(ctx context.Context) (result.Workload, error) {
-	have, full := bc.cfg.fileCount(), bc.cfg.fileSize(0)
+	existing, fileSize := bc.cfg.fileCount(), bc.cfg.fileSize(0)
 	var files []int
-	for i := range max(len(bc.clients), have/3) {
-		files = append(files, have+i)
+	for i := range max(len(bc.clients), existing/3) {
+		files = append(files, existing+i)
 	}
-	load, err := bc.writeFiles(ctx, files, func(int) int64 { return full })
+
+	load, err := bc.writeFiles(ctx, files, func(int) int64 { return fileSize })
 	for _, i := range files {
 		if _, err := bc.clients[0].client.Delete(ctx, fileName(i), false); err != nil {
 			return load, fmt.Errorf("redundancy: %w", err)
@@ -86,9 +92,16 @@ func (bc *benchCluster) measureTempFileWrites(ctx context.Context) (result.Workl
 
 // measureRepair measures the time and traffic until redundancy is restored. bytesBefore is what the
 // surviving disks stored before the fault. If withReads is true, clients read throughout.
-func (bc *benchCluster) measureRepair(ctx context.Context, survivors []*diskSlot, bytesBefore int64, withReads bool, r *result.FaultResult) error {
-	bc.reportStep("repairing after %s", r.Title)
+func (bc *benchCluster) measureRepair(
+	ctx context.Context,
+	survivors []*diskSlot,
+	bytesBefore int64,
+	withReads bool,
+	res *result.FaultResult,
+) error {
+	bc.reportStep("repairing after %s", res.Title)
 	before := bc.sampleCounters()
+
 	stop, readDone := make(chan struct{}), make(chan error, 1)
 	go func() {
 		if !withReads {
@@ -100,56 +113,62 @@ func (bc *benchCluster) measureRepair(ctx context.Context, survivors []*diskSlot
 			files = append(files, bc.allFileNumbers()...)
 		}
 		var err error
-		r.Rebuilding, _, err = bc.readFiles(ctx, files, readOptions{stop: stop})
+		res.Rebuilding, _, err = bc.readFiles(ctx, files, readOptions{stop: stop})
 		readDone <- err
 	}()
+
 	end, settleErr := bc.waitUntilClusterIdle(ctx)
-	u := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
+	usage := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
 	close(stop)
 	if err := errors.Join(<-readDone, ctx.Err()); err != nil {
 		return err
 	}
+
 	if settleErr != nil {
-		r.Note, end = appendNote(r.Note, settleErr.Error()), time.Now()
+		res.Note, end = appendNote(res.Note, settleErr.Error()), time.Now()
 	}
-	return bc.recordRepairStats(survivors, bytesBefore, u, end.Sub(before.at), settleErr == nil, r)
+	return bc.recordRepairStats(survivors, bytesBefore, usage, end.Sub(before.at), settleErr == nil, res)
 }
 
-// recordRepairStats fills in r.Repair from the duration and resource usage of a repair.
+// recordRepairStats fills in res.Repair from the duration and resource usage of a repair.
 func (bc *benchCluster) recordRepairStats(
 	survivors []*diskSlot,
 	bytesBefore int64,
-	u resourceUsage,
+	usage resourceUsage,
 	took time.Duration,
 	finished bool,
-	r *result.FaultResult,
+	res *result.FaultResult,
 ) error {
 	bytesAfter, err := bc.storedBytesOnDisks(survivors)
 	if err != nil {
 		return err
 	}
-	p := &r.Repair
-	s := bc.blockStats()
-	p.Complete = finished && s.Blocks.Missing <= bc.missing && s.Parity.Lost <= bc.lost
-	p.Rebuilt = max(0, bytesAfter-bytesBefore)
-	p.Needed = p.Rebuilt > 0
-	if p.Rebuilt == 0 {
+
+	repair := &res.Repair
+	stats := bc.blockStats()
+	repair.Complete = finished && stats.Blocks.Missing <= bc.missing && stats.Parity.Lost <= bc.lost
+	repair.Rebuilt = max(0, bytesAfter-bytesBefore)
+	repair.Needed = repair.Rebuilt > 0
+	if repair.Rebuilt == 0 {
 		return nil
 	}
-	p.Seconds = max(0, took.Seconds())
-	p.Strain, p.CPUPerByte = u.strain, u.cpuSeconds/float64(p.Rebuilt)
-	p.NetBytes, p.DiskWritten = u.link.Received, u.disk.BytesWritten
-	p.DiskRead = max(0, u.disk.BytesRead-u.client.Received) // don't count concurrent client reads as repair traffic
-	p.NetPerByte = float64(p.NetBytes) / float64(p.Rebuilt)
-	p.ReadPerByte = float64(p.DiskRead) / float64(p.Rebuilt)
-	p.MovedPerByte = p.NetPerByte + p.ReadPerByte
-	if p.Seconds > 0 {
-		p.Rate = float64(p.Rebuilt) / p.Seconds
-		p.BusiestDisk = min(1, u.busiestDisk/p.Seconds)
-		p.BusiestLink = min(1, u.busiestLink/p.Seconds)
+
+	repair.Seconds = max(0, took.Seconds())
+	repair.Strain, repair.CPUPerByte = usage.strain, usage.cpuSeconds/float64(repair.Rebuilt)
+	repair.NetBytes, repair.DiskWritten = usage.link.Received, usage.disk.BytesWritten
+	// Don't count concurrent client reads as repair traffic.
+	repair.DiskRead = max(0, usage.disk.BytesRead-usage.client.Received)
+	repair.NetPerByte = float64(repair.NetBytes) / float64(repair.Rebuilt)
+	repair.ReadPerByte = float64(repair.DiskRead) / float64(repair.Rebuilt)
+	repair.MovedPerByte = repair.NetPerByte + repair.ReadPerByte
+
+	if repair.Seconds > 0 {
+		repair.Rate = float64(repair.Rebuilt) / repair.Seconds
+		repair.BusiestDisk = min(1, usage.busiestDisk/repair.Seconds)
+		repair.BusiestLink = min(1, usage.busiestLink/repair.Seconds)
 	}
-	if w := max(u.busiestDisk, u.busiestLink); w > 0 {
-		p.Limit = float64(p.Rebuilt) / w
+	if busiest := max(usage.busiestDisk, usage.busiestLink); busiest > 0 {
+		repair.Limit = float64(repair.Rebuilt) / busiest
 	}
 	return nil
 }
@@ -164,31 +183,38 @@ func appendNote(notes, note string) string {
 // measureDiskFailure measures two disk failures: one repaired on an idle cluster, and one repaired
 // while clients read. A failed disk of a RAID array is replaced. Otherwise the lost blocks are
 // re-replicated or reconstructed on the remaining disks.
-func (bc *benchCluster) measureDiskFailure(ctx context.Context, r *result.FaultResult) error {
+func (bc *benchCluster) measureDiskFailure(ctx context.Context, res *result.FaultResult) error {
 	rng := bc.newVictimSelectionRand(result.Disk)
 	if usesRAIDArrays(bc.scheme) {
-		return bc.measureRAIDDiskFailure(ctx, rng, r)
+		return bc.measureRAIDDiskFailure(ctx, rng, res)
 	}
-	detection, err := bc.failAndRepairRandomDisk(ctx, rng, r, func() error { return bc.readOneByteOfEachBlock(ctx) })
-	if err != nil || r.Untested != "" {
+
+	detection, err := bc.failAndRepairRandomDisk(ctx, rng, res, func() error {
+		return bc.readOneByteOfEachBlock(ctx)
+	})
+	if err != nil || res.Untested != "" {
 		return err
 	}
+
 	// The repaired disk no longer holds live data, so fail a different one for the test under load.
-	second := result.FaultResult{Title: r.Title}
-	_, err = bc.failAndRepairRandomDisk(ctx, rng, &second, func() error { return bc.measureDegradedRead(ctx, &second) })
+	second := result.FaultResult{Title: res.Title}
+	_, err = bc.failAndRepairRandomDisk(ctx, rng, &second, func() error {
+		return bc.measureDegradedRead(ctx, &second)
+	})
 	if err != nil {
 		return err
 	}
-	r.PredictedBytes = second.PredictedBytes
-	r.Read = second.Read
-	r.Rebuilding = second.Read
-	r.Survived = second.Survived
-	r.Untested = second.Untested
-	r.Victims = second.Victims
-	r.AtRisk = second.AtRisk
-	r.Repair.Detect = detection.Seconds()
+
+	res.PredictedBytes = second.PredictedBytes
+	res.Read = second.Read
+	res.Rebuilding = second.Read
+	res.Survived = second.Survived
+	res.Untested = second.Untested
+	res.Victims = second.Victims
+	res.AtRisk = second.AtRisk
+	res.Repair.Detect = detection.Seconds()
 	if second.Note != "" { // Note is set only if the repair under read load did not finish
-		r.Note, r.Repair.Complete = appendNote(r.Note, second.Note), false
+		res.Note, res.Repair.Complete = appendNote(res.Note, second.Note), false
 	}
 	return nil
 }
@@ -198,67 +224,77 @@ func (bc *benchCluster) measureDiskFailure(ctx context.Context, r *result.FaultR
 func (bc *benchCluster) failAndRepairRandomDisk(
 	ctx context.Context,
 	rng *rand.Rand,
-	r *result.FaultResult,
+	res *result.FaultResult,
 	workload func() error,
 ) (detection time.Duration, err error) {
-	h, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
+	dist, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
 		return 0, err
 	}
-	m, diskIndex, untested := bc.chooseVictimDisk(h, rng)
-	r.Untested = untested
+	node, diskIndex, untested := bc.chooseVictimDisk(dist, rng)
+	res.Untested = untested
 	if untested != "" {
 		return 0, nil
 	}
-	out := m.disks[diskIndex]
-	if err := bc.recordFailedComponents(r, []*diskSlot{out}, m.diskName(diskIndex)); err != nil || r.Untested != "" {
+
+	victim := node.disks[diskIndex]
+	err = bc.recordFailedComponents(res, []*diskSlot{victim}, node.diskName(diskIndex))
+	if err != nil || res.Untested != "" {
 		return 0, err
 	}
-	if err := bc.predictLoss(ctx, r, []*diskSlot{out}); err != nil {
+	if err := bc.predictLoss(ctx, res, []*diskSlot{victim}); err != nil {
 		return 0, err
 	}
-	if detection, err = bc.failAndRepairDisk(ctx, m, diskIndex, r, workload); err != nil {
+
+	if detection, err = bc.failAndRepairDisk(ctx, node, diskIndex, res, workload); err != nil {
 		return 0, err
 	}
-	return detection, bc.reinsertFailedDisk(ctx, m, out)
+	return detection, bc.reinsertFailedDisk(ctx, node, victim)
 }
 
 // failAndRepairDisk fails a non-RAID disk, measures the repair, and returns the detection time.
 // workload runs as soon as the disk has failed.
 func (bc *benchCluster) failAndRepairDisk(
 	ctx context.Context,
-	m *machine,
+	node *machine,
 	diskIndex int,
-	r *result.FaultResult,
+	res *result.FaultResult,
 	workload func() error,
 ) (detection time.Duration, err error) {
-	out := m.disks[diskIndex]
-	survivors := slices.DeleteFunc(collectDisks(bc.nodes), func(b *diskSlot) bool { return b == out })
+	victim := node.disks[diskIndex]
+	survivors := slices.DeleteFunc(collectDisks(bc.nodes), func(slot *diskSlot) bool {
+		return slot == victim
+	})
 	bytesBefore, err := bc.storedBytesOnDisks(survivors)
 	if err != nil {
 		return 0, err
 	}
+
 	bc.reportStep("a disk is removed")
 	before := bc.sampleCounters()
-	out.disk.Unplug()
-	done := make(chan error, 1)
-	var at time.Time
+	victim.disk.Unplug()
+
+	// Watch for the detection in the background, so that the workload does not delay its timestamp.
+	detected := make(chan error, 1)
+	var detectedAt time.Time
 	go func() {
-		done <- bc.waitFor(ctx, "the lost disk to be detected", func() (bool, string) {
-			at = time.Now()
+		detected <- bc.waitFor(ctx, "the lost disk to be detected", func() (bool, string) {
+			detectedAt = time.Now()
 			return bc.blockStats().Nodes.FailedVolumes > 0, "no volume has failed"
 		})
 	}()
 	err = workload()
-	if err := errors.Join(err, <-done); err != nil {
+	if err := errors.Join(err, <-detected); err != nil {
 		return 0, err
 	}
+
 	end, settleErr := bc.waitUntilClusterIdle(ctx)
 	if settleErr != nil {
-		r.Note, end = settleErr.Error(), time.Now()
+		res.Note, end = settleErr.Error(), time.Now()
 	}
-	u := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
-	return at.Sub(before.at), bc.recordRepairStats(survivors, bytesBefore, u, end.Sub(at), settleErr == nil, r)
+	usage := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
+	err = bc.recordRepairStats(survivors, bytesBefore, usage, end.Sub(detectedAt), settleErr == nil, res)
+	return detectedAt.Sub(before.at), err
 }
 
 func (bc *benchCluster) reinsertFailedDisk(ctx context.Context, m *machine, disk *diskSlot) error {
@@ -271,72 +307,84 @@ func (bc *benchCluster) reinsertFailedDisk(ctx context.Context, m *machine, disk
 }
 
 func (bc *benchCluster) readOneByteOfEachBlock(ctx context.Context) error {
-	_, _, err := bc.runWorkload(
-		ctx,
-		bc.allFileNumbers(),
-		nil,
-		func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
-			f, err := at.client.Open(ctx, fileName(i))
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			for off := int64(0); off < bc.cfg.fileSize(i) && err == nil; off += bc.cfg.Setup.BlockBytes {
-				_, err = f.ReadAt(make([]byte, 1), off)
-			}
+	probeFile := func(
+		ctx context.Context, host *clientMachine, i int, _ *workloadCounters, _ func(time.Duration),
+	) error {
+		file, err := host.client.Open(ctx, fileName(i))
+		if err != nil {
 			return err
-		},
-	)
+		}
+		defer file.Close()
+
+		for off := int64(0); off < bc.cfg.fileSize(i) && err == nil; off += bc.cfg.Setup.BlockBytes {
+			_, err = file.ReadAt(make([]byte, 1), off)
+		}
+		return err
+	}
+
+	_, _, err := bc.runWorkload(ctx, bc.allFileNumbers(), nil, probeFile)
 	return err
 }
 
 // measureRAIDDiskFailure fails a disk of a RAID-5 array and measures the rebuild.
-func (bc *benchCluster) measureRAIDDiskFailure(ctx context.Context, rng *rand.Rand, r *result.FaultResult) error {
-	h, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
+func (bc *benchCluster) measureRAIDDiskFailure(
+	ctx context.Context,
+	rng *rand.Rand,
+	res *result.FaultResult,
+) error {
+	dist, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
 		return err
 	}
-	m, diskIndex, untested := bc.chooseVictimDisk(h, rng)
-	r.Untested = untested
+	node, diskIndex, untested := bc.chooseVictimDisk(dist, rng)
+	res.Untested = untested
 	if untested != "" {
 		return nil
 	}
-	if err := bc.recordFailedComponents(r, []*diskSlot{m.disks[diskIndex]}, m.diskName(diskIndex)); err != nil || r.Untested != "" {
+
+	err = bc.recordFailedComponents(res, []*diskSlot{node.disks[diskIndex]}, node.diskName(diskIndex))
+	if err != nil || res.Untested != "" {
 		return err
 	}
-	if err := bc.predictLoss(ctx, r, []*diskSlot{m.disks[diskIndex]}); err != nil {
+	if err := bc.predictLoss(ctx, res, []*diskSlot{node.disks[diskIndex]}); err != nil {
 		return err
 	}
+
 	begin := time.Now()
-	m.disks[diskIndex].disk.Unplug()
-	if err := bc.measureDegradedRead(ctx, r); err != nil {
+	node.disks[diskIndex].disk.Unplug()
+	if err := bc.measureDegradedRead(ctx, res); err != nil {
 		return err
 	}
-	if err := bc.measureDegradedWrite(ctx, r); err != nil {
+	if err := bc.measureDegradedWrite(ctx, res); err != nil {
 		return err
 	}
-	if err := bc.waitUntilRAIDArrayDegraded(ctx, m); err != nil {
+	if err := bc.waitUntilRAIDArrayDegraded(ctx, node); err != nil {
 		return err
 	}
-	r.Repair.Detect = time.Since(begin).Seconds()
-	fresh, err := bc.replaceFailedRAIDDisk(ctx, m, diskIndex)
+	res.Repair.Detect = time.Since(begin).Seconds()
+
+	// Rebuild the disk on an idle cluster.
+	spare, err := bc.replaceFailedRAIDDisk(ctx, node, diskIndex)
 	if err != nil {
 		return err
 	}
-	if err := bc.measureRepair(ctx, []*diskSlot{fresh}, 0, false, r); err != nil {
+	if err := bc.measureRepair(ctx, []*diskSlot{spare}, 0, false, res); err != nil {
 		return err
 	}
-	diskIndex = (diskIndex + 1) % len(m.disks)
-	m.disks[diskIndex].disk.Unplug()
-	if err := errors.Join(bc.readOneByteOfEachBlock(ctx), bc.waitUntilRAIDArrayDegraded(ctx, m)); err != nil {
+
+	// Fail the next disk of the array, and rebuild it while clients read.
+	diskIndex = (diskIndex + 1) % len(node.disks)
+	node.disks[diskIndex].disk.Unplug()
+	err = errors.Join(bc.readOneByteOfEachBlock(ctx), bc.waitUntilRAIDArrayDegraded(ctx, node))
+	if err != nil {
 		return err
 	}
-	second := result.FaultResult{Title: r.Title}
-	if fresh, err = bc.replaceFailedRAIDDisk(ctx, m, diskIndex); err != nil {
+	second := result.FaultResult{Title: res.Title}
+	if spare, err = bc.replaceFailedRAIDDisk(ctx, node, diskIndex); err != nil {
 		return err
 	}
-	err = bc.measureRepair(ctx, []*diskSlot{fresh}, 0, true, &second)
-	r.Rebuilding = second.Rebuilding
+	err = bc.measureRepair(ctx, []*diskSlot{spare}, 0, true, &second)
+	res.Rebuilding = second.Rebuilding
 	return err
 }
 
@@ -348,15 +396,21 @@ func (bc *benchCluster) waitUntilRAIDArrayDegraded(ctx context.Context, m *machi
 }
 
 // replaceFailedRAIDDisk swaps a failed array disk for a spare, which starts a rebuild.
-func (bc *benchCluster) replaceFailedRAIDDisk(ctx context.Context, m *machine, diskIndex int) (*diskSlot, error) {
-	old, fresh := m.disks[diskIndex], m.spare[0]
-	m.disks[diskIndex], m.spare = fresh, m.spare[1:]
-	a := bc.newRAIDAdminClient(m.index)
-	defer a.Close()
-	if _, err := a.ArrayReplace(ctx, &control.ArrayReplaceRequest{Old: old.dir, New: fresh.dir}); err != nil {
+func (bc *benchCluster) replaceFailedRAIDDisk(
+	ctx context.Context,
+	node *machine,
+	diskIndex int,
+) (*diskSlot, error) {
+	failed, spare := node.disks[diskIndex], node.spare[0]
+	node.disks[diskIndex], node.spare = spare, node.spare[1:]
+
+	admin := bc.newRAIDAdminClient(node.index)
+	defer admin.Close()
+	_, err := admin.ArrayReplace(ctx, &control.ArrayReplaceRequest{Old: failed.dir, New: spare.dir})
+	if err != nil {
 		return nil, fmt.Errorf("redundancy: %w", err)
 	}
-	return fresh, nil
+	return spare, nil
 }
 
 func (bc *benchCluster) restartDataNode(ctx context.Context, m *machine) error {
@@ -367,68 +421,80 @@ func (bc *benchCluster) restartDataNode(ctx context.Context, m *machine) error {
 }
 
 // measureSlowNode slows one machine's disks and link tenfold and reads half of the files.
-func (bc *benchCluster) measureSlowNode(ctx context.Context, r *result.FaultResult) (err error) {
-	var some []int
+func (bc *benchCluster) measureSlowNode(ctx context.Context, res *result.FaultResult) (err error) {
+	var fileNumbers []int
 	for i := 0; i < bc.cfg.fileCount(); i += 2 {
-		some = append(some, i)
+		fileNumbers = append(fileNumbers, i)
 	}
-	h, err := bc.fetchDataDistribution(ctx, some)
+	dist, err := bc.fetchDataDistribution(ctx, fileNumbers)
 	if err != nil {
 		return err
 	}
+
 	rng := bc.newVictimSelectionRand(result.SlowNode)
 	// With several replicas, all reads might avoid the slow node. If so, slow another node instead.
 	for range 5 {
-		drawn, untested := bc.chooseVictimNodes(result.SlowNode, h, rng)
+		victims, untested := bc.chooseVictimNodes(result.SlowNode, dist, rng)
 		if untested != "" {
-			r.Untested = cmp.Or(r.Untested, untested)
+			res.Untested = cmp.Or(res.Untested, untested)
 			return nil
 		}
-		if err := bc.readWithSlowNode(ctx, drawn[0], some, r); err != nil || r.Untested == "" {
+		err := bc.readWithSlowNode(ctx, victims[0], fileNumbers, res)
+		if err != nil || res.Untested == "" {
 			return err
 		}
-		delete(h.node, drawn[0])
+		delete(dist.node, victims[0])
 	}
 	return nil
 }
 
-// readWithSlowNode measures normal and hedged reads of files while m is slowed down.
-func (bc *benchCluster) readWithSlowNode(ctx context.Context, m *machine, fileNumbers []int, r *result.FaultResult) (err error) {
-	r.Untested = ""
-	if err := bc.recordFailedComponents(r, m.disks, m.name()); err != nil || r.Untested != "" {
+// readWithSlowNode measures normal and hedged reads of files while node is slowed down.
+func (bc *benchCluster) readWithSlowNode(
+	ctx context.Context,
+	node *machine,
+	fileNumbers []int,
+	res *result.FaultResult,
+) (err error) {
+	res.Untested = ""
+	if err := bc.recordFailedComponents(res, node.disks, node.name()); err != nil || res.Untested != "" {
 		return err
 	}
-	bc.setMachineSlowdownFactor(m, 10)
-	defer bc.setMachineSlowdownFactor(m, 1)
+
+	bc.setMachineSlowdownFactor(node, 10)
+	defer bc.setMachineSlowdownFactor(node, 1)
+
 	bc.reportStep("reading with a slow node")
-	before := m.link.Counters()
-	if r.Read, r.Survived, err = bc.readFiles(ctx, fileNumbers, readOptions{positioned: true}); err != nil {
+	before := node.link.Counters()
+	res.Read, res.Survived, err = bc.readFiles(ctx, fileNumbers, readOptions{positioned: true})
+	if err != nil {
 		return err
 	}
-	if sent := m.link.Counters().Sub(before).Sent; sent < min(bc.cfg.Setup.BlockBytes, ioSize)/2 {
-		r.Untested = "no read reached the slow node"
+	if sent := node.link.Counters().Sub(before).Sent; sent < min(bc.cfg.Setup.BlockBytes, ioSize)/2 {
+		res.Untested = "no read reached the slow node"
 		return nil
 	}
+
 	bc.reportStep("hedged reads with a slow node")
-	r.Hedged, _, err = bc.readFiles(ctx, fileNumbers, readOptions{positioned: true, hedged: true})
+	res.Hedged, _, err = bc.readFiles(ctx, fileNumbers, readOptions{positioned: true, hedged: true})
 	return err
 }
 
 // setMachineSlowdownFactor slows m's disks and link by factor. A factor of 1 restores normal speed.
 func (bc *benchCluster) setMachineSlowdownFactor(m *machine, factor float64) {
-	s := &bc.cfg.Setup
-	rate := func(all float64) int64 {
+	setup := &bc.cfg.Setup
+	slowRate := func(fullRate float64) int64 {
 		switch {
 		case factor == 1:
-			return int64(all)
-		case all == 0: // a rate of 0 means unlimited
+			return int64(fullRate)
+		case fullRate == 0: // a rate of 0 means unlimited
 			return 10e6
 		}
-		return max(1, int64(all/factor))
+		return max(1, int64(fullRate/factor))
 	}
-	m.link.SetLimits(rate(s.LinkRate), secondsToDuration(s.LinkLatency*factor)/2)
-	for _, b := range m.disks {
-		b.disk.SetLimits(rate(s.DiskRate), secondsToDuration(s.DiskLatency*factor))
+
+	m.link.SetLimits(slowRate(setup.LinkRate), secondsToDuration(setup.LinkLatency*factor)/2)
+	for _, slot := range m.disks {
+		slot.disk.SetLimits(slowRate(setup.DiskRate), secondsToDuration(setup.DiskLatency*factor))
 	}
 }
 
@@ -437,33 +503,34 @@ func (bc *benchCluster) setMachineSlowdownFactor(m *machine, factor float64) {
 func (bc *benchCluster) restoreClusterAfterFault(ctx context.Context) error {
 	bc.reportStep("waiting for full redundancy")
 	_, err := bc.waitUntilClusterIdle(ctx)
-	var late *unsettledError
-	if err != nil && !errors.As(err, &late) {
+	var unsettled *unsettledError
+	if err != nil && !errors.As(err, &unsettled) {
 		return err
 	}
-	s := bc.blockStats()
-	if err == nil && s.Blocks.Missing == 0 && s.Blocks.Corrupt == 0 && s.Parity.Lost == 0 {
+	stats := bc.blockStats()
+	if err == nil && stats.Blocks.Missing == 0 && stats.Blocks.Corrupt == 0 && stats.Parity.Lost == 0 {
 		return nil
 	}
+
+	// Find the lost files by reading all of them.
 	var mu sync.Mutex
 	var lost []int
-	_, _, err = bc.runWorkload(
-		ctx,
-		bc.allFileNumbers(),
-		nil,
-		func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
-			err := bc.readAndVerifyFile(ctx, at.client, i, false, t, took)
-			if err != nil {
-				mu.Lock()
-				lost = append(lost, i)
-				mu.Unlock()
-			}
-			return err
-		},
-	)
+	recordIfLost := func(
+		ctx context.Context, host *clientMachine, i int, counters *workloadCounters, took func(time.Duration),
+	) error {
+		err := bc.readAndVerifyFile(ctx, host.client, i, false, counters, took)
+		if err != nil {
+			mu.Lock()
+			lost = append(lost, i)
+			mu.Unlock()
+		}
+		return err
+	}
+	_, _, err = bc.runWorkload(ctx, bc.allFileNumbers(), nil, recordIfLost)
 	if err != nil || len(lost) == 0 {
 		return err
 	}
+
 	if _, err := bc.writeFiles(ctx, lost, bc.cfg.fileSize); err != nil {
 		return err
 	}

@@ -20,58 +20,68 @@ type dataDistribution struct {
 }
 
 // fetchDataDistribution asks the NameNode where the replicas of the given files are.
-func (bc *benchCluster) fetchDataDistribution(ctx context.Context, fileNumbers []int) (dataDistribution, error) {
-	h := dataDistribution{node: map[*machine]int64{}, disk: map[*diskSlot]int64{}, file: map[*diskSlot]map[string]bool{}}
+func (bc *benchCluster) fetchDataDistribution(
+	ctx context.Context,
+	fileNumbers []int,
+) (dataDistribution, error) {
+	dist := dataDistribution{
+		node: map[*machine]int64{},
+		disk: map[*diskSlot]int64{},
+		file: map[*diskSlot]map[string]bool{},
+	}
+
+	// The NameNode identifies a machine by its DataNode's UUID, and a disk by its storage ID.
 	machines, disks := map[string]*machine{}, map[string]*diskSlot{}
-	for _, m := range bc.nodes {
-		dn := bc.cluster.DataNode(m.index)
+	for _, node := range bc.nodes {
+		dn := bc.cluster.DataNode(node.index)
 		if dn == nil {
 			continue
 		}
-		machines[dn.DataNode().ID().UUID] = m
-		for _, v := range dn.DataNode().Volumes() {
-			for _, b := range m.disks {
-				if v.Dir == b.dir {
-					disks[v.Storage] = b
+		machines[dn.DataNode().ID().UUID] = node
+		for _, volume := range dn.DataNode().Volumes() {
+			for _, slot := range node.disks {
+				if volume.Dir == slot.dir {
+					disks[volume.Storage] = slot
 				}
 			}
 		}
 	}
+
 	for _, i := range fileNumbers {
 		located, err := bc.clients[0].client.BlockLocations(ctx, fileName(i), 0, max(1, bc.cfg.fileSize(i)))
 		if err != nil {
-			return h, fmt.Errorf("redundancy: %w", err)
+			return dist, fmt.Errorf("redundancy: %w", err)
 		}
-		for _, b := range located.Blocks {
-			for n, at := range b.Locs {
-				b := dataBlockAtLocation(&b, n, located.ECPolicy)
-				if b.Length == 0 {
+		for _, locatedBlock := range located.Blocks {
+			for n, replica := range locatedBlock.Locs {
+				block := dataBlockAtLocation(&locatedBlock, n, located.ECPolicy)
+				if block.Length == 0 {
 					continue
 				}
-				if m := machines[at.Node.UUID]; m != nil {
-					h.node[m] += b.Length
+				if node := machines[replica.Node.UUID]; node != nil {
+					dist.node[node] += block.Length
 				}
-				if d := disks[at.Storage]; d != nil {
-					h.disk[d] += b.Length
-					if h.file[d] == nil {
-						h.file[d] = map[string]bool{}
+				if disk := disks[replica.Storage]; disk != nil {
+					dist.disk[disk] += block.Length
+					if dist.file[disk] == nil {
+						dist.file[disk] = map[string]bool{}
 					}
-					h.file[d]["blk_"+strconv.FormatInt(int64(b.ID), 10)] = true
+					dist.file[disk]["blk_"+strconv.FormatInt(int64(block.ID), 10)] = true
 				}
 			}
 		}
 	}
-	return h, nil
+	return dist, nil
 }
 
-// dataBlockAtLocation returns the block or internal block that the n-th DataNode of b stores. It
-// returns the zero Block if that DataNode stores parity.
-func dataBlockAtLocation(b *dfs.LocatedBlock, n int, p *dfs.ECPolicy) dfs.Block {
+// dataBlockAtLocation returns the block or internal block that the n-th DataNode of block stores.
+// It returns the zero Block if that DataNode stores parity.
+func dataBlockAtLocation(block *dfs.LocatedBlock, n int, policy *dfs.ECPolicy) dfs.Block {
 	switch {
-	case p == nil:
-		return b.Block
-	case int(b.Indices[n]) < p.Data:
-		return p.InternalBlock(b.Block, int(b.Indices[n]))
+	case policy == nil:
+		return block.Block
+	case int(block.Indices[n]) < policy.Data:
+		return policy.InternalBlock(block.Block, int(block.Indices[n]))
 	}
 	return dfs.Block{}
 }
@@ -83,9 +93,13 @@ func (bc *benchCluster) newVictimSelectionRand(f result.Fault) *rand.Rand {
 	return rand.New(rand.NewPCG(bc.cfg.Setup.Seed+uint64(bc.round)<<32, h.Sum64()))
 }
 
-// chooseVictimNodes randomly picks the machines to fail for fault f, among those with user data. If
+// chooseVictimNodes randomly picks the machines to fail for fault, among those with user data. If
 // there are too few, untested explains why the fault cannot be tested.
-func (bc *benchCluster) chooseVictimNodes(f result.Fault, dist dataDistribution, rng *rand.Rand) (victims []*machine, untested string) {
+func (bc *benchCluster) chooseVictimNodes(
+	fault result.Fault,
+	dist dataDistribution,
+	rng *rand.Rand,
+) (victims []*machine, untested string) {
 	var candidates []*machine
 	for _, m := range bc.nodes {
 		if dist.node[m] > 0 {
@@ -95,8 +109,9 @@ func (bc *benchCluster) chooseVictimNodes(f result.Fault, dist dataDistribution,
 	if len(candidates) == 0 {
 		return nil, "no node holds data of the run"
 	}
+
 	first := candidates[rng.IntN(len(candidates))]
-	switch f {
+	switch fault {
 	case result.TwoNodes:
 		var pairs [][]*machine
 		for i, a := range candidates {
@@ -110,12 +125,16 @@ func (bc *benchCluster) chooseVictimNodes(f result.Fault, dist dataDistribution,
 			return nil, "no two nodes on different racks hold data of the run"
 		}
 		return pairs[rng.IntN(len(pairs))], ""
+
 	case result.FourNodes:
 		if len(candidates) < 4 {
 			return nil, "no four nodes hold data of the run"
 		}
-		rng.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
+		rng.Shuffle(len(candidates), func(i, j int) {
+			candidates[i], candidates[j] = candidates[j], candidates[i]
+		})
 		return candidates[:4], ""
+
 	case result.Rack:
 		for _, m := range bc.nodes {
 			if m.rack == first.rack {
@@ -128,15 +147,18 @@ func (bc *benchCluster) chooseVictimNodes(f result.Fault, dist dataDistribution,
 }
 
 // chooseVictimDisk picks a random disk with user data, or any disk of an array with user data.
-func (bc *benchCluster) chooseVictimDisk(dist dataDistribution, rng *rand.Rand) (m *machine, diskIndex int, untested string) {
+func (bc *benchCluster) chooseVictimDisk(
+	dist dataDistribution,
+	rng *rand.Rand,
+) (m *machine, diskIndex int, untested string) {
 	type candidate struct {
 		m         *machine
 		diskIndex int
 	}
 	var candidates []candidate
 	for _, m := range bc.nodes {
-		for i, b := range m.disks {
-			if dist.disk[b] > 0 || usesRAIDArrays(bc.scheme) && dist.node[m] > 0 {
+		for i, slot := range m.disks {
+			if dist.disk[slot] > 0 || usesRAIDArrays(bc.scheme) && dist.node[m] > 0 {
 				candidates = append(candidates, candidate{m, i})
 			}
 		}
@@ -144,16 +166,21 @@ func (bc *benchCluster) chooseVictimDisk(dist dataDistribution, rng *rand.Rand) 
 	if len(candidates) == 0 {
 		return nil, 0, "no disk holds data of the run"
 	}
-	s := candidates[rng.IntN(len(candidates))]
-	return s.m, s.diskIndex, ""
+
+	chosen := candidates[rng.IntN(len(candidates))]
+	return chosen.m, chosen.diskIndex, ""
 }
 
 // recordFailedComponents records the disks or nodes to be failed and how many bytes they hold.
-func (bc *benchCluster) recordFailedComponents(r *result.FaultResult, disks []*diskSlot, names ...string) (err error) {
-	r.Victims = names
-	r.AtRisk, err = bc.storedBytesOnDisks(disks)
-	if err == nil && r.AtRisk == 0 {
-		r.Untested = "the failed components held no data"
+func (bc *benchCluster) recordFailedComponents(
+	res *result.FaultResult,
+	disks []*diskSlot,
+	names ...string,
+) (err error) {
+	res.Victims = names
+	res.AtRisk, err = bc.storedBytesOnDisks(disks)
+	if err == nil && res.AtRisk == 0 {
+		res.Untested = "the failed components held no data"
 	}
 	return err
 }

@@ -32,25 +32,26 @@ const (
 )
 
 func newLagMonitor() *lagMonitor {
-	w := &lagMonitor{stop: make(chan struct{}), last: time.Now()}
-	w.wg.Go(func() {
+	monitor := &lagMonitor{stop: make(chan struct{}), last: time.Now()}
+	monitor.wg.Go(func() {
 		tick := time.NewTicker(lagTick)
 		defer tick.Stop()
 		for {
 			select {
-			case <-w.stop:
+			case <-monitor.stop:
 				return
 			case <-tick.C:
-				w.recordTick(time.Now())
+				monitor.recordTick(time.Now())
 			}
 		}
 	})
-	return w
+	return monitor
 }
 
 func (m *lagMonitor) recordTick(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	late := now.Sub(m.last) - lagTick
 	m.last = now
 	if late > lagTolerance {

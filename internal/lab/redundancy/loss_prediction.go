@@ -15,8 +15,13 @@ import (
 // fetchPlacement asks the NameNode where the blocks of the data set and their parity are stored.
 // All DataNodes must be running.
 func (bc *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) {
-	s := &bc.cfg.Setup
-	p := &placement{nodes: s.Datanodes, racks: s.Racks, disksPerNode: s.DisksPerNode, arrays: usesRAIDArrays(bc.scheme)}
+	setup := &bc.cfg.Setup
+	placed := &placement{
+		nodes:        setup.Datanodes,
+		racks:        setup.Racks,
+		disksPerNode: setup.DisksPerNode,
+		arrays:       usesRAIDArrays(bc.scheme),
+	}
 	volumes := bc.volumeLocations()
 
 	nameNode := bc.cluster.NameNode()
@@ -43,7 +48,7 @@ func (bc *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) 
 		}
 		for _, b := range located.Blocks {
 			if located.ECPolicy != nil {
-				p.stripes = append(p.stripes, stripeFromBlockGroup(&b, located.ECPolicy, volumes))
+				placed.stripes = append(placed.stripes, stripeFromBlockGroup(&b, located.ECPolicy, volumes))
 			} else {
 				ungrouped[b.ID] = b.Length
 			}
@@ -65,7 +70,7 @@ func (bc *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) 
 			delete(ungrouped, id)
 			parityGroup.blocks = append(parityGroup.blocks, block)
 		}
-		p.stripes = append(p.stripes, parityGroup)
+		placed.stripes = append(placed.stripes, parityGroup)
 	}
 
 	for id, length := range ungrouped {
@@ -73,9 +78,9 @@ func (bc *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) 
 		if err != nil {
 			return nil, err
 		}
-		p.stripes = append(p.stripes, stripe{blocks: []placedBlock{block}})
+		placed.stripes = append(placed.stripes, stripe{blocks: []placedBlock{block}})
 	}
-	return p, nil
+	return placed, nil
 }
 
 // volumeLocations maps the storage ID of each volume to its disk.
@@ -84,7 +89,7 @@ func (bc *benchCluster) volumeLocations() map[string]location {
 	for _, m := range bc.nodes {
 		for _, v := range bc.cluster.DataNode(m.index).DataNode().Volumes() {
 			disk := slices.IndexFunc(m.disks, func(d *diskSlot) bool { return d.dir == v.Dir })
-			// a RAID array spans several disks, so use disk 0.
+			// A RAID array spans several disks, so use disk 0.
 			volumes[v.Storage] = location{node: m.index, disk: max(0, disk)}
 		}
 	}
@@ -93,13 +98,18 @@ func (bc *benchCluster) volumeLocations() map[string]location {
 
 // stripeFromBlockGroup returns the sizes and disks of an erasure-coded block group's internal
 // blocks. It omits empty internal blocks, which are not stored and cannot be lost.
-func stripeFromBlockGroup(group *dfs.LocatedBlock, policy *dfs.ECPolicy, volumes map[string]location) stripe {
-	s := stripe{parity: policy.Parity, interleaved: true}
+func stripeFromBlockGroup(
+	group *dfs.LocatedBlock,
+	policy *dfs.ECPolicy,
+	volumes map[string]location,
+) stripe {
+	placed := stripe{parity: policy.Parity, interleaved: true}
 	for index := range policy.Data + policy.Parity {
 		length := policy.InternalBlock(group.Block, index).Length
 		if length == 0 {
 			continue
 		}
+
 		var block placedBlock
 		if index < policy.Data {
 			block.userBytes = length
@@ -109,64 +119,73 @@ func stripeFromBlockGroup(group *dfs.LocatedBlock, policy *dfs.ECPolicy, volumes
 				block.replicas = append(block.replicas, volumes[replica.Storage])
 			}
 		}
-		s.blocks = append(s.blocks, block)
+		placed.blocks = append(placed.blocks, block)
 	}
-	return s
+	return placed
 }
 
-// predictLoss records in r how many bytes the failure of the given disks will make unreadable.
-func (bc *benchCluster) predictLoss(ctx context.Context, r *result.FaultResult, disks []*diskSlot) error {
-	p, err := bc.fetchPlacement(ctx)
+// predictLoss records in res how many bytes the failure of the given disks will make unreadable.
+func (bc *benchCluster) predictLoss(ctx context.Context, res *result.FaultResult, disks []*diskSlot) error {
+	placed, err := bc.fetchPlacement(ctx)
 	if err != nil {
 		return err
 	}
+
 	var failed []location
-	for _, m := range bc.nodes {
-		for i, d := range m.disks {
-			if slices.Contains(disks, d) {
-				failed = append(failed, location{node: m.index, disk: i})
+	for _, node := range bc.nodes {
+		for i, slot := range node.disks {
+			if slices.Contains(disks, slot) {
+				failed = append(failed, location{node: node.index, disk: i})
 			}
 		}
 	}
-	r.PredictedBytes = p.lostBytes(failed)
+	res.PredictedBytes = placed.lostBytes(failed)
 	return nil
 }
 
 // measureLossFromFailedDisks unplugs the given number of disks on one node, reads all data to see
 // how much is lost, and plugs the disks back in.
-func (bc *benchCluster) measureLossFromFailedDisks(ctx context.Context, count int, r *result.FaultResult) error {
+func (bc *benchCluster) measureLossFromFailedDisks(
+	ctx context.Context,
+	count int,
+	res *result.FaultResult,
+) error {
 	distribution, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
 		return err
 	}
-	m, first, untested := bc.chooseVictimDisk(distribution, bc.newVictimSelectionRand(r.Fault))
+	node, first, untested := bc.chooseVictimDisk(distribution, bc.newVictimSelectionRand(res.Fault))
 	if untested != "" {
-		r.Untested = untested
+		res.Untested = untested
 		return nil
 	}
+
 	var victims []*diskSlot
 	var names []string
 	for i := range count {
-		index := (first + i) % len(m.disks)
-		victims = append(victims, m.disks[index])
-		names = append(names, m.diskName(index))
+		index := (first + i) % len(node.disks)
+		victims = append(victims, node.disks[index])
+		names = append(names, node.diskName(index))
 	}
-	if err := errors.Join(bc.recordFailedComponents(r, victims, names...), bc.predictLoss(ctx, r, victims)); err != nil {
+	err = errors.Join(bc.recordFailedComponents(res, victims, names...), bc.predictLoss(ctx, res, victims))
+	if err != nil {
 		return err
 	}
-	for _, d := range victims {
-		d.disk.Unplug()
+
+	for _, slot := range victims {
+		slot.disk.Unplug()
 	}
-	if err := bc.measureDegradedRead(ctx, r); err != nil {
+	if err := bc.measureDegradedRead(ctx, res); err != nil {
 		return err
 	}
-	for _, d := range victims {
-		d.disk.Plug()
+
+	for _, slot := range victims {
+		slot.disk.Plug()
 	}
-	if err := bc.restartDataNode(ctx, m); err != nil || !usesRAIDArrays(bc.scheme) {
+	if err := bc.restartDataNode(ctx, node); err != nil || !usesRAIDArrays(bc.scheme) {
 		return err
 	}
-	return bc.replaceEjectedDisk(ctx, m)
+	return bc.replaceEjectedDisk(ctx, node)
 }
 
 // replaceEjectedDisk replaces the disk, if any, that the RAID array on machine m has marked as
@@ -178,6 +197,7 @@ func (bc *benchCluster) replaceEjectedDisk(ctx context.Context, m *machine) erro
 	if err != nil {
 		return fmt.Errorf("redundancy: %w", err)
 	}
+
 	for _, array := range status.Arrays {
 		for _, member := range array.Members {
 			if member.State == "failed" {

@@ -13,22 +13,29 @@ import (
 
 // measureNodeFailure stops one or more machines together and measures the effects. With --full it
 // also measures the repair: on an idle cluster for one node, and under read load for a rack.
-func (bc *benchCluster) measureNodeFailure(ctx context.Context, f result.Fault, r *result.FaultResult) error {
-	h, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
+func (bc *benchCluster) measureNodeFailure(
+	ctx context.Context,
+	fault result.Fault,
+	res *result.FaultResult,
+) error {
+	dist, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
 		return err
 	}
-	victims, untested := bc.chooseVictimNodes(f, h, bc.newVictimSelectionRand(f))
-	r.Untested = untested
+	victims, untested := bc.chooseVictimNodes(fault, dist, bc.newVictimSelectionRand(fault))
+	res.Untested = untested
 	if untested != "" {
 		return nil
 	}
-	if err := bc.recordFailedComponents(r, collectDisks(victims), machineNames(victims)...); err != nil || r.Untested != "" {
+
+	err = bc.recordFailedComponents(res, collectDisks(victims), machineNames(victims)...)
+	if err != nil || res.Untested != "" {
 		return err
 	}
-	if err := bc.predictLoss(ctx, r, collectDisks(victims)); err != nil {
+	if err := bc.predictLoss(ctx, res, collectDisks(victims)); err != nil {
 		return err
 	}
+
 	survivors := slices.DeleteFunc(slices.Clone(bc.nodes), func(m *machine) bool {
 		return slices.Contains(victims, m)
 	})
@@ -36,21 +43,25 @@ func (bc *benchCluster) measureNodeFailure(ctx context.Context, f result.Fault, 
 	if err != nil {
 		return err
 	}
-	begin := time.Now()
-	if err := forEachMachine(victims, func(m *machine) error {
+
+	failedAt := time.Now()
+	err = forEachMachine(victims, func(m *machine) error {
 		m.link.Disconnect()
 		return bc.cluster.DataNodeHandle(m.index).Stop()
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
-	if err := bc.measureDegradedRead(ctx, r); err != nil {
+
+	if err := bc.measureDegradedRead(ctx, res); err != nil {
 		return err
 	}
-	if bc.cfg.Setup.Full && (f == result.Node || f == result.Rack) {
-		if err := bc.measureNodeRecovery(ctx, survivors, bytesBefore, begin, r); err != nil {
+	if bc.cfg.Setup.Full && (fault == result.Node || fault == result.Rack) {
+		if err := bc.measureNodeRecovery(ctx, survivors, bytesBefore, failedAt, res); err != nil {
 			return err
 		}
 	}
+
 	bc.reportStep("restarting the lost nodes")
 	return forEachMachine(victims, func(m *machine) error {
 		m.link.Reconnect()
@@ -60,23 +71,33 @@ func (bc *benchCluster) measureNodeFailure(ctx context.Context, f result.Fault, 
 
 // measureNodeRecovery measures detection and repair on the surviving machines and, after a single
 // node failure, also writes. bytesBefore is what the survivors stored before the fault.
-func (bc *benchCluster) measureNodeRecovery(ctx context.Context, survivors []*machine, bytesBefore int64, failedAt time.Time, r *result.FaultResult) error {
+func (bc *benchCluster) measureNodeRecovery(
+	ctx context.Context,
+	survivors []*machine,
+	bytesBefore int64,
+	failedAt time.Time,
+	res *result.FaultResult,
+) error {
 	err := bc.waitFor(ctx, "the loss to be detected", func() (bool, string) {
-		n := bc.blockStats().Nodes
-		return n.Live == len(survivors), fmt.Sprintf("%d nodes are alive", n.Live)
+		nodes := bc.blockStats().Nodes
+		return nodes.Live == len(survivors), fmt.Sprintf("%d nodes are alive", nodes.Live)
 	})
 	if err != nil {
 		return err
 	}
-	r.Repair.Detect = time.Since(failedAt).Seconds()
-	if err := bc.measureRepair(ctx, collectDisks(survivors), bytesBefore, r.Fault == result.Rack, r); err != nil || r.Fault == result.Rack {
+	res.Repair.Detect = time.Since(failedAt).Seconds()
+
+	isRack := res.Fault == result.Rack
+	err = bc.measureRepair(ctx, collectDisks(survivors), bytesBefore, isRack, res)
+	if err != nil || isRack {
 		return err
 	}
+
 	if len(survivors) == 0 || bc.layout.Striped && len(survivors) < bc.layout.Data {
-		r.Note = appendNote(r.Note, "too few nodes were left to write")
+		res.Note = appendNote(res.Note, "too few nodes were left to write")
 		return nil
 	}
-	return bc.measureDegradedWrite(ctx, r)
+	return bc.measureDegradedWrite(ctx, res)
 }
 
 // forEachMachine calls do concurrently for all machines and joins the errors.

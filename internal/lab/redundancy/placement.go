@@ -43,13 +43,14 @@ type placedBlock struct {
 func (s *stripe) lostBytes(isLost func(location) bool) int64 {
 	var lostBlocks int
 	var lost, total int64
-	for _, b := range s.blocks {
-		total += b.userBytes
-		if !slices.ContainsFunc(b.replicas, func(l location) bool { return !isLost(l) }) {
+	for _, block := range s.blocks {
+		total += block.userBytes
+		if !slices.ContainsFunc(block.replicas, func(l location) bool { return !isLost(l) }) {
 			lostBlocks++
-			lost += b.userBytes
+			lost += block.userBytes
 		}
 	}
+
 	switch {
 	case lostBlocks <= s.parity:
 		return 0
@@ -72,6 +73,7 @@ func (p *placement) lostBytes(failed []location) int64 {
 		}
 		return slices.Contains(failed, l)
 	}
+
 	var lost int64
 	for _, s := range p.stripes {
 		lost += s.lostBytes(isLost)
@@ -103,8 +105,16 @@ type failureDomains struct {
 // expectedLoss computes the expected share of lost data for every number of failed disks, nodes
 // and racks, up to result.MaxFailures.
 func (p *placement) expectedLoss() (loss result.ExpectedLoss, err error) {
-	nodes := failureDomains{components: p.nodes, size: 1, domainOf: func(l location) int { return l.node }}
-	racks := failureDomains{components: p.racks, size: 1, domainOf: func(l location) int { return l.node % p.racks }}
+	nodes := failureDomains{
+		components: p.nodes,
+		size:       1,
+		domainOf:   func(l location) int { return l.node },
+	}
+	racks := failureDomains{
+		components: p.racks,
+		size:       1,
+		domainOf:   func(l location) int { return l.node % p.racks },
+	}
 	disks := failureDomains{
 		components: p.nodes * p.disksPerNode,
 		size:       1,
@@ -115,6 +125,7 @@ func (p *placement) expectedLoss() (loss result.ExpectedLoss, err error) {
 		disks.tolerated = 1
 		disks.domainOf = nodes.domainOf
 	}
+
 	if loss.Disks, err = p.averageLoss(disks); err != nil {
 		return loss, err
 	}
@@ -136,16 +147,17 @@ const maxDomainsPerStripe = 22
 // failure domains that hold it. So averageLoss tries every subset of those domains, weights its
 // loss by the probability that exactly that subset fails, and sums over the stripes. The result is
 // exact.
-func (p *placement) averageLoss(d failureDomains) ([]float64, error) {
+func (p *placement) averageLoss(domains failureDomains) ([]float64, error) {
 	// lostBySubsets[r][s] is the bytes lost when s of a stripe's r failure domains fail, summed
 	// over all such stripes and all choices of the s domains.
 	var lostBySubsets [maxDomainsPerStripe + 1][maxDomainsPerStripe + 1]float64
 	for _, s := range p.stripes {
+		// Number the stripe's failure domains, so that a bit mask can stand for a subset of them.
 		bitOf := map[int]int{}
-		for _, b := range s.blocks {
-			for _, l := range b.replicas {
-				if _, ok := bitOf[d.domainOf(l)]; !ok {
-					bitOf[d.domainOf(l)] = len(bitOf)
+		for _, block := range s.blocks {
+			for _, l := range block.replicas {
+				if _, ok := bitOf[domains.domainOf(l)]; !ok {
+					bitOf[domains.domainOf(l)] = len(bitOf)
 				}
 			}
 		}
@@ -153,21 +165,23 @@ func (p *placement) averageLoss(d failureDomains) ([]float64, error) {
 			return nil, fmt.Errorf("redundancy: a stripe has replicas in %d places, want at most %d",
 				len(bitOf), maxDomainsPerStripe)
 		}
+
 		for subset := range uint(1) << len(bitOf) {
-			lost := s.lostBytes(func(l location) bool { return subset>>bitOf[d.domainOf(l)]&1 == 1 })
+			lost := s.lostBytes(func(l location) bool { return subset>>bitOf[domains.domainOf(l)]&1 == 1 })
 			lostBySubsets[len(bitOf)][bits.OnesCount(subset)] += float64(lost)
 		}
 	}
-	shares := make([]float64, min(d.components, result.MaxFailures))
+
+	shares := make([]float64, min(domains.components, result.MaxFailures))
 	total := float64(p.userBytes())
 	for spanned, bySize := range lostBySubsets {
 		for size, lost := range bySize {
 			if lost == 0 {
 				continue
 			}
-			ways := d.countFailureCombinations(spanned, size)
+			ways := domains.countFailureCombinations(spanned, size)
 			for i := range shares {
-				shares[i] += lost / total * ways[i+1] / binomial(d.components, i+1)
+				shares[i] += lost / total * ways[i+1] / binomial(domains.components, i+1)
 			}
 		}
 	}
@@ -184,6 +198,7 @@ func (d failureDomains) countFailureCombinations(stripeDomains, lostDomains int)
 	for n := range ways {
 		ways[n] = binomial(d.components-stripeDomains*d.size, n)
 	}
+
 	// Add the stripe's failure domains one by one. A lost domain must have more failures than it
 	// tolerates, and a surviving one must not.
 	for domain := range stripeDomains {
