@@ -82,15 +82,19 @@ func (b *batchWriter) flushLocked(yieldFirst bool) {
 	if b.writing || b.flushPaused || len(b.buf) == 0 || b.err != nil {
 		return
 	}
+
 	b.writing = true
 	if yieldFirst {
 		b.mu.Unlock()
 		runtime.Gosched()
 		b.mu.Lock()
 	}
+
 	b.writeBatchLocked()
+
+	// Frames queued during the write go out in the background, so that the caller can return.
 	b.writing = len(b.buf) > 0 && b.err == nil
-	if b.writing { // write the newly queued frames in the background
+	if b.writing {
 		b.flushers.Add(1)
 		go b.writePendingFrames()
 	}
@@ -98,6 +102,7 @@ func (b *batchWriter) flushLocked(yieldFirst bool) {
 
 func (b *batchWriter) writePendingFrames() {
 	defer b.flushers.Done()
+
 	b.mu.Lock()
 	for len(b.buf) > 0 && b.err == nil {
 		b.writeBatchLocked()
@@ -112,37 +117,46 @@ func (b *batchWriter) writeBatchLocked() {
 	if b.err != nil {
 		return // the frames were discarded while flushLocked yielded
 	}
-	out := b.buf
-	box := b.pooled
+
+	// Take the batch, so that other goroutines can queue the next one during the write.
+	frames := b.buf
+	pooled := b.pooled
 	unconfirmed := b.unconfirmed
 	budget, budgeted := b.budget, b.budgeted
-	b.buf, b.pooled, b.budgeted = nil, nil, 0
-	b.unconfirmed, b.spareOffsets = unconfirmedFrames{offsets: b.spareOffsets[:0]}, nil
-	renew := false
+	b.buf, b.pooled = nil, nil
+	b.budgeted = 0
+	b.unconfirmed = unconfirmedFrames{offsets: b.spareOffsets[:0]}
+	b.spareOffsets = nil
+
+	// Renew the write deadline only after a quarter of the timeout, not for every write.
+	renewDeadline := false
 	if b.timeout > 0 {
 		if now := time.Now(); now.Add(b.timeout * 3 / 4).After(b.deadline) {
-			b.deadline, renew = now.Add(b.timeout), true
+			b.deadline, renewDeadline = now.Add(b.timeout), true
 		}
 	}
 	deadline := b.deadline
 	b.mu.Unlock()
-	if renew {
+
+	if renewDeadline {
 		_ = b.nc.SetWriteDeadline(deadline) // ignore the error: the write below would report it too
 	}
 	if len(unconfirmed.offsets) > 0 && b.confirm != nil {
 		if err := b.confirm(unconfirmed.term); err != nil {
-			out = unconfirmed.replaceWithStandbyErrors(out, err)
+			frames = unconfirmed.replaceWithStandbyErrors(frames, err)
 		}
 	}
-	wire, err := b.wrapped.wrapFrames(out)
+	wire, err := b.wrapped.wrapFrames(frames)
 	if err == nil {
 		_, err = b.nc.Write(wire)
 	}
+
 	budget.Release(budgeted)
-	if box != nil && cap(out) <= maxPooledWriteBuffer {
-		*box = out[:0]
-		writeBufferPool.Put(box)
+	if pooled != nil && cap(frames) <= maxPooledWriteBuffer {
+		*pooled = frames[:0]
+		writeBufferPool.Put(pooled)
 	}
+
 	b.mu.Lock()
 	b.spareOffsets = unconfirmed.offsets
 	if err != nil && b.err == nil {

@@ -22,7 +22,7 @@ type Pipeline struct {
 	in       frameReader
 	clientID [16]byte
 	seen     *LastSeenTxID
-	callID   int64 // of the latest call
+	callID   int64 // ID of the latest call
 	out      []byte
 	wrapped  *frameWrapper
 	body     []byte
@@ -49,15 +49,23 @@ func NewPipeline(nc net.Conn, opts Options) (*Pipeline, error) {
 		_ = nc.Close() // ignore the close error: the connection was never used
 		return nil, err
 	}
-	id := opts.ClientID
-	if id == ([16]byte{}) {
-		id = NewClientID()
+
+	clientID := opts.ClientID
+	if clientID == ([16]byte{}) {
+		clientID = NewClientID()
 	}
-	p := &Pipeline{nc: nc, in: newFrameReader(nc, cmp.Or(opts.MaxFrame, dfs.MaxRPCFrame)), clientID: id, seen: opts.Seen}
+	p := &Pipeline{
+		nc:       nc,
+		in:       newFrameReader(nc, cmp.Or(opts.MaxFrame, dfs.MaxRPCFrame)),
+		clientID: clientID,
+		seen:     opts.Seen,
+	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), opts.dialTimeout())
 	defer cancel()
 	var err error
-	if p.out, p.wrapped, err = runClientHandshake(ctx, nc, &p.in, &opts); err != nil {
+	p.out, p.wrapped, err = runClientHandshake(ctx, nc, &p.in, &opts)
+	if err != nil {
 		_ = nc.Close() // the handshake error takes precedence over a close error
 		return nil, err
 	}
@@ -68,55 +76,60 @@ func NewPipeline(nc net.Conn, opts Options) (*Pipeline, error) {
 func (p *Pipeline) Close() error { return p.nc.Close() }
 
 // Run sends the calls of a benchmark workload, and returns when all responses have arrived. Error
-// responses are passed to l.Done and don't stop the workload. Run may be called again.
-func (p *Pipeline) Run(l Load) error {
-	depth := int32(max(l.Depth, 1))
+// responses are passed to load.Done and don't stop the workload. Run may be called again.
+func (p *Pipeline) Run(load Load) error {
+	depth := int32(max(load.Depth, 1))
 	p.started = make([]time.Time, depth)
 	p.free = p.free[:0]
 	for i := range depth {
 		p.free = append(p.free, i)
 	}
-	for live := depth; ; {
+
+	// A slot is live until load.Next has no further call for it.
+	for liveSlots := depth; ; {
 		now := time.Now()
 		for len(p.free) > 0 {
 			slot := p.free[len(p.free)-1]
 			p.free = p.free[:len(p.free)-1]
-			target, body := l.Next(int(slot), p.body[:0])
+			target, body := load.Next(int(slot), p.body[:0])
 			if target == nil {
-				live--
+				liveSlots--
 				continue
 			}
 			p.body = body
 			p.started[slot] = now
 			p.appendCall(target, depth, slot, body)
 		}
+
 		if err := p.flush(); err != nil {
 			return err
 		}
-		if live == 0 {
+		if liveSlots == 0 {
 			return nil
 		}
-		if err := p.readResponses(l, depth); err != nil {
+		if err := p.readResponses(load, depth); err != nil {
 			return err
 		}
 	}
 }
 
 // appendCall encodes an RPC request into the output buffer, which flush sends.
-func (p *Pipeline) appendCall(t *Target, maxInFlight, callSlot int32, body []byte) {
+func (p *Pipeline) appendCall(target *Target, maxInFlight, callSlot int32, body []byte) {
 	// An ID encodes its slot. IDs must ascend even if the next run has fewer slots, because a full
 	// retry cache refuses a call that precedes one that it has evicted.
 	slots := int64(maxInFlight)
-	if p.callID += slots - p.callID%slots + int64(callSlot); p.callID > math.MaxInt32 {
+	p.callID += slots - p.callID%slots + int64(callSlot)
+	if p.callID > math.MaxInt32 {
 		p.callID = int64(callSlot)
 	}
+
 	b, start := beginFrame(p.out)
-	h := requestHeader{callID: int32(p.callID), clientID: p.clientID[:]}
+	header := requestHeader{callID: int32(p.callID), clientID: p.clientID[:]}
 	if p.seen != nil {
-		h.state = optionalStateID{p.seen.Load(), true}
+		header.state = optionalStateID{p.seen.Load(), true}
 	}
-	b = h.appendTo(b)
-	b = appendCallHeader(b, t.Protocol, t.Version, t.Method)
+	b = header.appendTo(b)
+	b = appendCallHeader(b, target.Protocol, target.Version, target.Method)
 	b = binary.AppendUvarint(b, uint64(len(body)))
 	p.out = endFrame(append(b, body...), start)
 }
@@ -126,6 +139,7 @@ func (p *Pipeline) flush() error {
 	if len(p.out) == 0 {
 		return nil
 	}
+
 	wire, err := p.wrapped.wrapFrames(p.out)
 	if err == nil {
 		_, err = p.nc.Write(wire)
@@ -138,15 +152,15 @@ func (p *Pipeline) flush() error {
 }
 
 // readResponses waits for one response, and also handles all that arrived with it.
-func (p *Pipeline) readResponses(l Load, maxInFlight int32) error {
-	taken := 0
+func (p *Pipeline) readResponses(load Load, maxInFlight int32) error {
+	handled := 0
 	for {
 		frame, ok, err := p.in.nextFrame()
 		if err != nil {
 			return err
 		}
 		if !ok {
-			if taken > 0 {
+			if handled > 0 {
 				return nil
 			}
 			if err := p.in.fillBuffer(); err != nil {
@@ -154,21 +168,23 @@ func (p *Pipeline) readResponses(l Load, maxInFlight int32) error {
 			}
 			continue
 		}
-		taken++
-		if err := p.handleResponse(l, frame, maxInFlight); err != nil {
+
+		handled++
+		if err := p.handleResponse(load, frame, maxInFlight); err != nil {
 			return err
 		}
 	}
 }
 
-func (p *Pipeline) handleResponse(l Load, frame []byte, maxInFlight int32) error {
-	id, body, remote, err := p.parseResponse(frame)
+func (p *Pipeline) handleResponse(load Load, frame []byte, maxInFlight int32) error {
+	callID, body, remote, err := p.parseResponse(frame)
 	if err != nil {
 		return err
 	}
-	slot := id % maxInFlight
+
+	slot := callID % maxInFlight
 	p.free = append(p.free, slot)
-	if err := l.Done(int(slot), body, remote, time.Since(p.started[slot])); err != nil {
+	if err := load.Done(int(slot), body, remote, time.Since(p.started[slot])); err != nil {
 		return err
 	}
 	if remote != nil && remote.Fatal {
@@ -183,23 +199,25 @@ func (p *Pipeline) parseResponse(frame []byte) (id int32, body []byte, remote *R
 	if err != nil {
 		return 0, nil, nil, err
 	}
-	var h responseHeader
-	if err := h.decode(head); err != nil {
+	var header responseHeader
+	if err := header.decode(head); err != nil {
 		return 0, nil, nil, err
 	}
-	if h.callID < 0 { // a frame with a negative call ID belongs to no call
-		e := h.toRemoteError()
-		e.Fatal = true
-		return 0, nil, nil, e
+
+	if header.callID < 0 { // a frame with a negative call ID belongs to no call
+		fatal := header.toRemoteError()
+		fatal.Fatal = true
+		return 0, nil, nil, fatal
 	}
-	if h.state.known {
-		p.seen.RaiseTo(h.state.id)
+
+	if header.state.known {
+		p.seen.RaiseTo(header.state.id)
 	}
-	if h.status != statusSuccess {
-		return h.callID, nil, h.toRemoteError(), nil
+	if header.status != statusSuccess {
+		return header.callID, nil, header.toRemoteError(), nil
 	}
 	body, _, err = cutDelimitedMessage(rest)
-	return h.callID, body, nil, err
+	return header.callID, body, nil, err
 }
 
 // RunUnbatched runs benchmark workloads like a client with one thread per call. Each workload has
@@ -207,16 +225,17 @@ func (p *Pipeline) parseResponse(frame []byte) (id int32, body []byte, remote *R
 // call is written separately, which shows how a server performs without batching, but costs the
 // client more than Run. It returns when all responses have arrived, and may be called again.
 func (p *Pipeline) RunUnbatched(loads []Load) error {
-	s := unbatchedRun{p: p, responses: make([]chan unbatchedResponse, len(loads)), live: len(loads)}
+	run := unbatchedRun{p: p, responses: make([]chan unbatchedResponse, len(loads)), live: len(loads)}
 	errs := make([]error, len(loads))
 	for i := range loads {
-		s.responses[i] = make(chan unbatchedResponse, 1)
+		run.responses[i] = make(chan unbatchedResponse, 1)
 	}
+
 	var wg sync.WaitGroup
-	for i, l := range loads {
-		wg.Go(func() { errs[i] = s.runWorkload(int32(i), l) })
+	for i, load := range loads {
+		wg.Go(func() { errs[i] = run.runWorkload(int32(i), load) })
 	}
-	err := s.readLoop()
+	err := run.readLoop()
 	wg.Wait()
 	return errors.Join(append(errs, err, p.nc.SetReadDeadline(time.Time{}))...)
 }
@@ -238,24 +257,27 @@ type unbatchedResponse struct {
 }
 
 // runWorkload sends the calls of one workload, one at a time.
-func (r *unbatchedRun) runWorkload(loadIndex int32, l Load) error {
+func (r *unbatchedRun) runWorkload(loadIndex int32, load Load) error {
 	defer r.markWorkloadFinished()
+
 	var body []byte
 	for {
-		target, b := l.Next(0, body[:0])
+		target, request := load.Next(0, body[:0])
 		if target == nil {
 			return nil
 		}
-		body = b
+		body = request
+
 		start := time.Now()
 		if err := r.sendCall(target, loadIndex, body); err != nil {
 			return err
 		}
-		a, ok := <-r.responses[loadIndex]
+		resp, ok := <-r.responses[loadIndex]
 		if !ok {
 			return nil // the connection failed; readLoop reports the error
 		}
-		if err := l.Done(0, a.body, a.err, time.Since(start)); err != nil {
+
+		if err := load.Done(0, resp.body, resp.err, time.Since(start)); err != nil {
 			return err
 		}
 	}
@@ -274,36 +296,41 @@ func (r *unbatchedRun) markWorkloadFinished() {
 	defer r.mu.Unlock()
 	r.live--
 	if r.live == 0 {
-		_ = r.p.nc.SetReadDeadline(time.Unix(1, 0)) // ignore the error: a closed connection also stops readLoop
+		// Ignore the error: a closed connection also stops readLoop.
+		_ = r.p.nc.SetReadDeadline(time.Unix(1, 0))
 	}
 }
 
 // readLoop delivers responses until all workloads have finished or the connection fails.
 func (r *unbatchedRun) readLoop() error {
 	defer func() {
-		for _, a := range r.responses {
-			close(a)
+		for _, responses := range r.responses {
+			close(responses)
 		}
 	}()
+
 	for {
 		frame, ok, err := r.p.in.nextFrame()
 		if err != nil {
 			return err
 		}
 		if !ok {
-			var ne net.Error
-			if err := r.p.in.fillBuffer(); errors.As(err, &ne) && ne.Timeout() {
-				return nil
-			} else if err != nil {
+			err := r.p.in.fillBuffer()
+			var netErr net.Error
+			if errors.As(err, &netErr) && netErr.Timeout() {
+				return nil // markWorkloadFinished has set the deadline
+			}
+			if err != nil {
 				return fmt.Errorf("%w: %w", ErrBroken, err)
 			}
 			continue
 		}
-		id, body, remote, err := r.p.parseResponse(frame)
+
+		callID, body, remote, err := r.p.parseResponse(frame)
 		if err != nil {
 			return err
 		}
-		r.responses[int(id)%len(r.responses)] <- unbatchedResponse{append([]byte(nil), body...), remote}
+		r.responses[int(callID)%len(r.responses)] <- unbatchedResponse{append([]byte(nil), body...), remote}
 		if remote != nil && remote.Fatal {
 			return remote
 		}

@@ -38,7 +38,8 @@ type Call struct {
 	replied  atomic.Bool // set by the first response; later responses are dropped
 	onWorker bool        // whether the call was passed to a worker
 	inline   inlineState
-	// turn is the call's worker turn. It is nil on the reader goroutine and for a priority connection.
+	// turn is the call's worker turn. It is nil on the reader goroutine and for a priority
+	// connection.
 	turn *fairqueue.Request
 	// yieldBeforeWrite makes the goroutine yield before it writes the response, so that the
 	// responses of other goroutines can go out in the same write.
@@ -62,7 +63,9 @@ type inlineState struct {
 // typicalHeaderSize is the buffer space in bytes to reserve for a frame's header and lengths.
 const typicalHeaderSize = 64
 
-const maxReusedResponseBuffer = 256 << 10 // largest response buffer to reuse; fits a directory listing page
+// maxReusedResponseBuffer is the largest response buffer to reuse. It fits a page of a directory
+// listing.
+const maxReusedResponseBuffer = 256 << 10
 
 // Context returns a context that is canceled when the connection or the server closes. A handler
 // passes it to fairqueue.StepAside before it waits for another server or begins a long computation.
@@ -79,15 +82,15 @@ func (c *Call) StateID() (id int64, ok bool) { return c.seen.id, c.seen.known }
 
 func (c *Call) newResponseHeader() responseHeader {
 	h := responseHeader{callID: c.id, clientID: c.clientID}
-	if now := c.conn.server.StateID; now != nil {
-		h.state = optionalStateID{now(), true}
+	if stateID := c.conn.server.StateID; stateID != nil {
+		h.state = optionalStateID{stateID(), true}
 	}
 	return h
 }
 
 // Go runs fn, which must respond to the call and may block, on the server's worker pool, unless the
-// connection closes before it is the user's turn. Go may be called once from Method.Serve, which must
-// not use the call afterwards.
+// connection closes before it is the user's turn. Go may be called once from Method.Serve, which
+// must not use the call afterwards.
 //
 // If a function passed to Go calls Go again, the new function runs immediately. So does that of a
 // client that sends one call at a time, which saves waking a worker.
@@ -99,12 +102,15 @@ func (c *Call) Go(fn func()) {
 		fn()
 		return
 	}
-	c.bodyCopy = append(c.bodyCopy[:0], c.Body...) // copy the body, because the read buffer will be overwritten
+
+	// Copy the body, because the reader goroutine will overwrite the read buffer.
+	c.bodyCopy = append(c.bodyCopy[:0], c.Body...)
 	if len(c.bodyCopy) > initialBufferSize {
 		c.budgeted += len(c.bodyCopy)
 		c.conn.server.Budget.ForceAcquire(len(c.bodyCopy))
 	}
 	c.Body = c.bodyCopy
+
 	c.onWorker, c.yieldBeforeWrite = true, true
 	c.refs.Add(1)
 	c.conn.submitToWorker(task{call: c, run: fn})
@@ -132,19 +138,25 @@ func (c *Call) ReuseResponseBuffer(b []byte) {
 
 // Reply responds with a message. If it is too large or encoding fails, the client gets an error.
 func (c *Call) Reply(m Marshaler) {
-	n := m.SizeVT()
-	charged, ok := c.admitResponse(n)
+	size := m.SizeVT()
+	charged, ok := c.admitResponse(size)
 	if !ok {
 		return
 	}
-	b := slices.Grow(c.scratch[:0], n)[:n]
-	if _, err := m.MarshalToSizedBufferVT(b); err != nil {
+
+	body := slices.Grow(c.scratch[:0], size)[:size]
+	if _, err := m.MarshalToSizedBufferVT(body); err != nil {
 		c.conn.out.budget.Release(charged)
-		c.FailWithRemoteError(&RemoteError{Class: classIOException, Message: err.Error(), Detail: ErrorSerializingResponse})
+		c.FailWithRemoteError(&RemoteError{
+			Class:   classIOException,
+			Message: err.Error(),
+			Detail:  ErrorSerializingResponse,
+		})
 		return
 	}
-	c.ReuseResponseBuffer(b)
-	c.queueResponse(b, charged)
+
+	c.ReuseResponseBuffer(body)
+	c.queueResponse(body, charged)
 }
 
 // ReplyBytes responds with an encoded message. It does not retain body.
@@ -157,23 +169,24 @@ func (c *Call) ReplyBytes(body []byte) {
 // queueResponse passes a response to the connection's writer, which takes over the bytes that were
 // charged to the memory budget for it.
 func (c *Call) queueResponse(body []byte, charged int) {
-	o := &c.conn.out
+	out := &c.conn.out
 	if !c.replied.CompareAndSwap(false, true) {
-		o.budget.Release(charged)
+		out.budget.Release(charged)
 		return
 	}
-	o.mu.Lock()
-	o.budgeted += charged
-	if o.err != nil {
-		o.discardFramesLocked()
+
+	out.mu.Lock()
+	out.budgeted += charged
+	if out.err != nil {
+		out.discardFramesLocked()
 	} else {
-		b, start := beginFrame(o.growBufferLocked(len(body) + typicalHeaderSize))
-		h := c.newResponseHeader()
-		b = h.appendTo(b)
+		b, start := beginFrame(out.growBufferLocked(len(body) + typicalHeaderSize))
+		header := c.newResponseHeader()
+		b = header.appendTo(b)
 		b = binary.AppendUvarint(b, uint64(len(body)))
-		o.buf = endFrame(append(b, body...), start)
+		out.buf = endFrame(append(b, body...), start)
 		if c.leaderCheck == CheckAll {
-			o.unconfirmed.add(start, c.term)
+			out.unconfirmed.add(start, c.term)
 		}
 	}
 	c.finishResponseLocked(nil)
@@ -199,13 +212,14 @@ func (c *Call) FailWithRemoteError(e *RemoteError) {
 	if !c.replied.CompareAndSwap(false, true) {
 		return
 	}
-	o := &c.conn.out
-	o.mu.Lock()
-	if o.err == nil {
+
+	out := &c.conn.out
+	out.mu.Lock()
+	if out.err == nil {
 		if c.leaderCheck != CheckNone && e.Class != classStandby {
-			o.unconfirmed.add(len(o.buf), c.term)
+			out.unconfirmed.add(len(out.buf), c.term)
 		}
-		o.buf = appendErrorFrame(o.growBufferLocked(typicalHeaderSize), c.newResponseHeader(), e)
+		out.buf = appendErrorFrame(out.growBufferLocked(typicalHeaderSize), c.newResponseHeader(), e)
 	}
 	if e.Fatal {
 		c.conn.fatalSent.Store(true)
@@ -219,12 +233,14 @@ func (c *Call) finishResponseLocked(e *RemoteError) {
 	if c.turn != nil {
 		c.turn.Release() // the write may wait for the client, or for a leadership check
 	}
+
 	conn.inflight.Add(-1)
 	if conn.waiting {
 		conn.out.drained.Broadcast()
 	}
 	conn.out.flushLocked(c.yieldBeforeWrite)
 	conn.out.mu.Unlock()
+
 	if e != nil && e.Fatal {
 		conn.interruptRead()
 	}
@@ -243,22 +259,24 @@ func (c *Call) dropReference() {
 	if c.refs.Add(-1) > 0 {
 		return
 	}
-	own, scratch := c.bodyCopy, c.scratch
+
+	bodyCopy, scratch := c.bodyCopy, c.scratch
 	if c.budgeted > 0 {
 		c.conn.server.Budget.Release(c.budgeted)
 		c.budgeted = 0
 	}
-	if cap(own) > maxReusedResponseBuffer {
-		own = nil
+	if cap(bodyCopy) > maxReusedResponseBuffer {
+		bodyCopy = nil
 	}
-	id := c.clientID[:0]
+
+	clientID := c.clientID[:0]
 	c.Protocol = ""
 	c.Method = ""
 	c.Body = nil
 	c.Caller = protocol.Caller{}
 	c.conn = nil
-	c.clientID = id
-	c.bodyCopy = own[:0]
+	c.clientID = clientID
+	c.bodyCopy = bodyCopy[:0]
 	c.scratch = scratch[:0]
 	c.onWorker = false
 	c.turn = nil
@@ -273,7 +291,11 @@ func (c *Call) dropReference() {
 // handler neither responded nor passed it to a worker.
 func (c *Call) releaseAfterHandler(passedToWorker bool) {
 	if !passedToWorker && !c.replied.Load() {
-		c.FailWithRemoteError(&RemoteError{Class: classRPCServer, Message: c.Method + " got no response", Detail: ErrorServer})
+		c.FailWithRemoteError(&RemoteError{
+			Class:   classRPCServer,
+			Message: c.Method + " got no response",
+			Detail:  ErrorServer,
+		})
 	}
 	c.dropReference()
 }

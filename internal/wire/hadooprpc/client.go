@@ -39,8 +39,8 @@ type Options struct {
 	// so this lets a client fail over. It must not block or call Close.
 	OnPing func()
 	// ResponseTimeout closes a connection whose calls have received no data for this long. Without
-	// it, a machine that has vanished holds them until TCP gives up, which takes a quarter of an hour.
-	// The default is DefaultResponseTimeout.
+	// this timeout, calls to a machine that has vanished wait until TCP gives up, which takes a
+	// quarter of an hour. The default is DefaultResponseTimeout.
 	ResponseTimeout time.Duration
 	// WriteTimeout closes a connection whose server accepts no data for this long (default 1 min).
 	WriteTimeout time.Duration
@@ -145,6 +145,7 @@ func Dial(ctx context.Context, addr string, opts Options) (*Conn, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, opts.dialTimeout())
 	defer cancel()
 	dial := opts.Dial
@@ -176,13 +177,24 @@ func newConn(ctx context.Context, nc net.Conn, opts Options) (_ *Conn, err error
 	if opts.ClientID == ([16]byte{}) {
 		opts.ClientID = NewClientID()
 	}
-	c := &Conn{opts: opts, callerContext: []byte(opts.Context), nc: nc, pending: make(map[int32]*pendingCall), done: make(chan struct{}), start: time.Now()}
+
+	c := &Conn{
+		opts:          opts,
+		callerContext: []byte(opts.Context),
+		nc:            nc,
+		pending:       make(map[int32]*pendingCall),
+		done:          make(chan struct{}),
+		start:         time.Now(),
+	}
 	c.in = newFrameReader(nc, cmp.Or(opts.MaxFrame, dfs.MaxRPCFrame))
 	c.out.init(nc, cmp.Or(opts.WriteTimeout, time.Minute), c.closeWithError)
-	if c.out.buf, c.out.wrapped, err = runClientHandshake(ctx, nc, &c.in, &opts); err != nil {
+
+	c.out.buf, c.out.wrapped, err = runClientHandshake(ctx, nc, &c.in, &opts)
+	if err != nil {
 		_ = nc.Close() // the handshake error takes precedence over a close error
 		return nil, err
 	}
+
 	c.wg.Add(1)
 	go c.readLoop()
 	return c, nil
@@ -213,17 +225,19 @@ func (c *Conn) closeWithError(cause error) {
 		c.mu.Unlock()
 		return
 	}
+
 	c.err = cause
 	if !errors.Is(cause, ErrClosed) {
 		c.err = fmt.Errorf("%w: %w", ErrBroken, cause)
 	}
-	for id, p := range c.pending {
+	for id, call := range c.pending {
 		delete(c.pending, id)
-		p.err = c.err
-		p.ready <- struct{}{}
+		call.err = c.err
+		call.ready <- struct{}{}
 	}
 	close(c.done)
 	c.mu.Unlock()
+
 	_ = c.nc.Close() // ignore the close error: the original failure is already recorded
 	c.out.abortWithError(ErrClosed)
 }
@@ -240,18 +254,22 @@ func (c *Conn) NextCallID() int32 { return c.lastCallID.Add(1) & 0x7fffffff }
 // CallWithID is like Call with an explicit call ID and retry count. A call that is retried with its
 // original ID, on any connection, is served from the server's retry cache instead of being executed
 // twice. IDs in flight on a connection must be distinct.
-func (c *Conn) CallWithID(ctx context.Context, t Target, callID, retryCount int32, req Marshaler, resp Unmarshaler) error {
-	p := c.newPendingCall()
-	p.resp = resp
+func (c *Conn) CallWithID(
+	ctx context.Context, t Target, callID, retryCount int32, req Marshaler, resp Unmarshaler,
+) error {
+	call := c.newPendingCall()
+	call.resp = resp
+
 	size := req.SizeVT()
 	encode := func(b []byte) ([]byte, error) {
 		b = binary.AppendUvarint(b, uint64(size))
-		n := len(b)
+		start := len(b)
 		b = append(b, make([]byte, size)...)
-		_, err := req.MarshalToSizedBufferVT(b[n:])
+		_, err := req.MarshalToSizedBufferVT(b[start:])
 		return b, err
 	}
-	_, err := c.roundTrip(ctx, t, callID, retryCount, p, encode)
+
+	_, err := c.roundTrip(ctx, t, callID, retryCount, call, encode)
 	return err
 }
 
@@ -265,33 +283,39 @@ func (c *Conn) CallBytes(ctx context.Context, t Target, req []byte) ([]byte, err
 }
 
 // roundTrip sends a call and waits until it is answered, the connection ends, or ctx is done.
-func (c *Conn) roundTrip(ctx context.Context, t Target, callID, retryCount int32, p *pendingCall,
-	encode func([]byte) ([]byte, error)) ([]byte, error) {
+func (c *Conn) roundTrip(
+	ctx context.Context, target Target, callID, retryCount int32, call *pendingCall,
+	encode func([]byte) ([]byte, error),
+) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if err := c.registerPendingCall(callID, p); err != nil {
+
+	// Register the call before sending it, because the response can arrive at any time afterwards.
+	if err := c.registerPendingCall(callID, call); err != nil {
 		return nil, err
 	}
-	if err := c.sendRequest(t, callID, retryCount, encode); err != nil {
-		c.cancelPendingCall(callID, p)
+	if err := c.sendRequest(target, callID, retryCount, encode); err != nil {
+		c.cancelPendingCall(callID, call)
 		return nil, err
 	}
+
 	select {
-	case <-p.ready:
+	case <-call.ready:
 	case <-ctx.Done():
-		if c.cancelPendingCall(callID, p) {
+		if c.cancelPendingCall(callID, call) {
 			return nil, ctx.Err()
 		}
-		<-p.ready // the response arrived just as the call was canceled
+		<-call.ready // the response arrived just as the call was canceled
 	}
-	body, err := p.body, p.err
-	*p = pendingCall{ready: p.ready}
-	c.pool.Put(p)
+
+	body, err := call.body, call.err
+	*call = pendingCall{ready: call.ready}
+	c.pool.Put(call)
 	return body, err
 }
 
-func (c *Conn) registerPendingCall(id int32, p *pendingCall) error {
+func (c *Conn) registerPendingCall(id int32, call *pendingCall) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {
@@ -300,11 +324,14 @@ func (c *Conn) registerPendingCall(id int32, p *pendingCall) error {
 	if _, ok := c.pending[id]; ok {
 		return fmt.Errorf("hadooprpc: call id %d is already in flight", id)
 	}
+
+	// The server's silence counts only from the moment at which a response becomes due.
 	if len(c.pending) == 0 && !c.awaitsCanceled {
 		c.lastRead.Store(int64(time.Since(c.start)))
-		_ = c.nc.SetReadDeadline(c.nextReadDeadline(0)) // ignore the error: readLoop reports a closed connection
+		// Ignore the error: readLoop reports a closed connection.
+		_ = c.nc.SetReadDeadline(c.nextReadDeadline(0))
 	}
-	c.pending[id] = p
+	c.pending[id] = call
 	return nil
 }
 
@@ -326,17 +353,24 @@ func (c *Conn) sendRequest(t Target, callID, retryCount int32, encode func([]byt
 	if c.out.err != nil {
 		return c.Err()
 	}
+
 	b, start := beginFrame(c.out.growBufferLocked(typicalHeaderSize))
-	h := requestHeader{callID: callID, retry: retryCount, clientID: c.opts.ClientID[:], context: c.callerContext}
-	if c.opts.Seen != nil {
-		h.state = optionalStateID{c.opts.Seen.Load(), true}
+	header := requestHeader{
+		callID:   callID,
+		retry:    retryCount,
+		clientID: c.opts.ClientID[:],
+		context:  c.callerContext,
 	}
-	b = h.appendTo(b)
+	if c.opts.Seen != nil {
+		header.state = optionalStateID{c.opts.Seen.Load(), true}
+	}
+	b = header.appendTo(b)
 	b = appendCallHeader(b, t.Protocol, t.Version, t.Method)
 	b, err := encode(b)
 	if err != nil {
 		return fmt.Errorf("hadooprpc: encode %s: %w", t.Method, err)
 	}
+
 	c.out.buf = endFrame(b, start)
 	c.out.flushLocked(true)
 	return nil
@@ -359,15 +393,18 @@ func (c *Conn) readLoop() {
 	for {
 		frame, ok, err := c.in.nextFrame()
 		if err == nil && ok {
-			if err = c.handleResponse(frame); err == nil {
+			err = c.handleResponse(frame)
+			if err == nil {
 				continue
 			}
 		}
+
+		// Unless there was an error, no complete frame is buffered, so wait for more input.
 		if err == nil {
 			err = c.in.fillBuffer()
 		}
-		var ne net.Error
-		if errors.As(err, &ne) && ne.Timeout() {
+		var netErr net.Error
+		if errors.As(err, &netErr) && netErr.Timeout() {
 			err = c.handleReadTimeout()
 		} else if err == nil {
 			c.lastRead.Store(int64(time.Since(c.start)))
@@ -384,10 +421,12 @@ func (c *Conn) readLoop() {
 func (c *Conn) handleReadTimeout() error {
 	c.mu.Lock()
 	if len(c.pending) == 0 && !c.awaitsCanceled {
-		defer c.mu.Unlock() // or this could clear the deadline of the next call
+		// Keep the lock, or this could clear the deadline that the next call sets.
+		defer c.mu.Unlock()
 		return c.nc.SetReadDeadline(time.Time{})
 	}
 	c.mu.Unlock()
+
 	silence := time.Since(c.start) - time.Duration(c.lastRead.Load())
 	if silence >= c.responseTimeout() {
 		return fmt.Errorf("no response for %v: %w", c.responseTimeout(), syscall.ETIMEDOUT)
@@ -404,6 +443,7 @@ func (c *Conn) handleReadTimeout() error {
 func (c *Conn) sendPing() {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
+
 	b, start := beginFrame(c.out.growBufferLocked(typicalHeaderSize))
 	h := requestHeader{callID: callIDPing, retry: -1, clientID: c.opts.ClientID[:]}
 	b = h.appendTo(b)
@@ -417,38 +457,43 @@ func (c *Conn) handleResponse(frame []byte) error {
 	if err != nil {
 		return err
 	}
-	var h responseHeader
-	if err := h.decode(head); err != nil {
+	var header responseHeader
+	if err := header.decode(head); err != nil {
 		return err
 	}
-	if h.state.known { // record the state ID before the caller makes its next call
-		c.opts.Seen.RaiseTo(h.state.id)
-		c.opts.TrackOnly.RaiseTo(h.state.id)
+
+	if header.state.known { // record the state ID before the caller makes its next call
+		c.opts.Seen.RaiseTo(header.state.id)
+		c.opts.TrackOnly.RaiseTo(header.state.id)
 	}
+
 	var remote *RemoteError
-	if h.status != statusSuccess {
-		remote = h.toRemoteError()
+	if header.status != statusSuccess {
+		remote = header.toRemoteError()
 	} else if body, _, err = cutDelimitedMessage(body); err != nil {
 		return err
 	}
+
 	c.mu.Lock()
-	p := c.pending[h.callID]
-	delete(c.pending, h.callID)
+	call := c.pending[header.callID]
+	delete(c.pending, header.callID)
 	c.awaitsCanceled = false
 	c.mu.Unlock()
-	if p != nil { // no call is pending if its caller canceled it
+
+	if call != nil { // no call is pending if its caller canceled it
 		switch {
 		case remote != nil:
-			p.err = remote
-		case p.resp == nil:
-			p.body = append([]byte{}, body...)
+			call.err = remote
+		case call.resp == nil:
+			call.body = append([]byte{}, body...)
 		default:
-			if err := p.resp.UnmarshalVT(body); err != nil {
-				p.err = fmt.Errorf("hadooprpc: decode response: %w", err)
+			if err := call.resp.UnmarshalVT(body); err != nil {
+				call.err = fmt.Errorf("hadooprpc: decode response: %w", err)
 			}
 		}
-		p.ready <- struct{}{}
+		call.ready <- struct{}{}
 	}
+
 	if remote != nil && remote.Fatal {
 		return remote
 	}
@@ -468,21 +513,25 @@ func dialIPv4First(ctx context.Context, dial dialFunc, addr string) (net.Conn, e
 	if err != nil || net.ParseIP(host) != nil {
 		return dial(ctx, "tcp", addr)
 	}
-	firstCtx := ctx
+
 	// Give IPv4 only part of the timeout, so that time remains to try IPv6 if IPv4 hangs.
+	ipv4Ctx := ctx
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
-		firstCtx, cancel = context.WithTimeout(ctx, time.Until(deadline)*3/4)
+		ipv4Ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)*3/4)
 		defer cancel()
 	}
-	conn, err4 := dial(firstCtx, "tcp4", addr)
+	conn, err4 := dial(ipv4Ctx, "tcp4", addr)
 	if err4 == nil {
 		return conn, nil
 	}
+
 	conn, err6 := dial(ctx, "tcp6", addr)
 	if err6 == nil {
 		return conn, nil
 	}
+
+	// For a host that has only IPv6 addresses, the IPv6 error is the informative one.
 	if isAddressLookupError(err4) && !isAddressLookupError(err6) {
 		return nil, err6
 	}

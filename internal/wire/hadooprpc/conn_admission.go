@@ -16,6 +16,7 @@ func (c *serverConn) authorizeProtocol(callID int32, protocol string) error {
 	if c.server.Authorize == nil || c.ready && protocol == c.authorizedProtocol {
 		return nil
 	}
+
 	if err := c.server.Authorize(&c.peer, protocol); err != nil {
 		c.server.stats.denied.Add(1)
 		return newFatalError(callID, FatalUnauthorized, classAuthorization, "%s", err.Error())
@@ -26,13 +27,14 @@ func (c *serverConn) authorizeProtocol(callID int32, protocol string) error {
 
 // enforceConnLimit counts the connection against MaxConns, and fails if the limit is reached.
 func (c *serverConn) enforceConnLimit(protocol string) error {
-	keep := idleEvictionTime
 	c.in.hasPriority = c.server.IsPriority != nil && c.server.IsPriority(&c.peer, protocol)
 	c.updateFrameLimit()
+
+	protectFor := idleEvictionTime
 	if c.in.hasPriority {
-		keep = netlimit.Forever
+		protectFor = netlimit.Forever
 	}
-	if !c.slot.AdmitUser(c.caller.User, c.in.hasPriority, keep) {
+	if !c.slot.AdmitUser(c.caller.User, c.in.hasPriority, protectFor) {
 		c.server.sockets.refuser.RecordRejection(c.nc.RemoteAddr())
 		return c.server.tooManyConnsError()
 	}
@@ -42,12 +44,12 @@ func (c *serverConn) enforceConnLimit(protocol string) error {
 // authorizeCall checks that the client may use the current call's protocol, and enforces the
 // connection limit. It does nothing if the server does not know the protocol.
 func (c *serverConn) authorizeCall() error {
-	e, ok := c.server.protocols[string(c.call.protocol)]
+	entry, ok := c.server.protocols[string(c.call.protocol)]
 	if !ok {
 		return nil
 	}
-	if err := c.authorizeProtocol(c.request.callID, e.name); err != nil {
+	if err := c.authorizeProtocol(c.request.callID, entry.name); err != nil {
 		return err
 	}
-	return c.enforceConnLimit(e.name)
+	return c.enforceConnLimit(entry.name)
 }

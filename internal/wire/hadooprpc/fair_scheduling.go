@@ -15,8 +15,9 @@ import (
 //   - A call needs a worker turn to compute or to commit an edit on a worker. It gives the turn up
 //     before its response is written, and whenever its handler calls fairqueue.StepAside.
 //
-// A third queue only counts the calls that wait for a worker turn or have stepped aside. If a user has
-// too many of them, further calls keep their turns, and the user's connections are no longer read.
+// A third queue only counts the calls that wait for a worker turn or have stepped aside. If a user
+// has too many such calls, further calls keep their turns, and the user's connections are no longer
+// read.
 //
 // A lone user may have all processors and nearly all workers. While several users are active, each
 // leaves one processor free, so that the Go runtime notices new requests at once, and has few enough
@@ -49,6 +50,7 @@ func (s *scheduler) init(maxWorkers int) {
 			return alone
 		}
 	}
+
 	processors := max(2, runtime.GOMAXPROCS(0))
 	s.created = time.Now()
 	s.processors = fairqueue.New(processors, chooseLimit(processors, processors-1))
@@ -62,6 +64,7 @@ func (s *scheduler) noteActiveUser(name *string) {
 	if last != nil && *last == *name {
 		return
 	}
+
 	s.lastUser.Store(name)
 	if last != nil {
 		s.sharedUntil.Store(int64(time.Since(s.created) + sharingPeriod))
@@ -77,7 +80,10 @@ type userAccounts struct {
 }
 
 func (a *userAccounts) join(s *scheduler, user string) {
-	a.name, a.processors, a.workers, a.waiting = &user, s.processors.Join(user), s.workers.Join(user), s.waiting.Join(user)
+	a.name = &user
+	a.processors = s.processors.Join(user)
+	a.workers = s.workers.Join(user)
+	a.waiting = s.waiting.Join(user)
 }
 
 func (a *userAccounts) leave() {
@@ -90,15 +96,16 @@ func (a *userAccounts) leave() {
 
 // beginTurn makes sure that the reader may run its next handler.
 func (c *serverConn) beginTurn() {
-	a := &c.accounts
-	turn := fairqueue.Turn(a.turn.Load())
-	if c.in.hasPriority || turn != 0 && !a.processors.IsOverdue(turn, readerQuantum) {
+	accounts := &c.accounts
+	turn := fairqueue.Turn(accounts.turn.Load())
+	if c.in.hasPriority || turn != 0 && !accounts.processors.IsOverdue(turn, readerQuantum) {
 		return
 	}
+
 	c.endTurn()
-	c.server.scheduler.noteActiveUser(a.name)
-	turn, _ = a.processors.Acquire(c.ctx) // a closed connection's last buffered calls need no turn
-	a.turn.Store(int64(turn))
+	c.server.scheduler.noteActiveUser(accounts.name)
+	turn, _ = accounts.processors.Acquire(c.ctx) // a closed connection's last buffered calls need no turn
+	accounts.turn.Store(int64(turn))
 }
 
 // endTurn ends the reader's processor turn, if it has one.
@@ -114,12 +121,12 @@ func (c *serverConn) endTurn() {
 // the pending responses, so that they are not delayed.
 func (c *serverConn) submitToWorker(t task) {
 	if !c.in.hasPriority {
-		r := &fairqueue.Request{Context: c.ctx, User: c.accounts.workers, Waiting: c.accounts.waiting}
-		t.call.turn = r
-		t.needsTurn = !r.TryAcquire()
-		if t.needsTurn && (len(t.call.Body) > initialBufferSize || !r.TryWait()) {
+		turn := &fairqueue.Request{Context: c.ctx, User: c.accounts.workers, Waiting: c.accounts.waiting}
+		t.call.turn = turn
+		t.needsTurn = !turn.TryAcquire()
+		if t.needsTurn && (len(t.call.Body) > initialBufferSize || !turn.TryWait()) {
 			c.out.resumeFlushing(0)
-			t.needsTurn = r.Acquire() != nil // the worker drops the call of a closed connection
+			t.needsTurn = turn.Acquire() != nil // the worker drops the call of a closed connection
 			c.out.pauseFlushing()
 		}
 	}

@@ -71,21 +71,23 @@ func (f *frameReader) readFrame() ([]byte, error) {
 
 // nextRawFrame is like nextFrame, without SASL unwrapping.
 func (f *frameReader) nextRawFrame() (frame []byte, ok bool, err error) {
-	n := f.nextFrameSize()
-	if n-4 == httpMagicAsFrameLen {
-		return nil, false, errors.New("that port belongs to a web server. NameNodes serve RPC on another port, usually 8020")
+	size := f.nextFrameSize()
+	if size-4 == httpMagicAsFrameLen {
+		return nil, false, errors.New("that port belongs to a web server. " +
+			"NameNodes serve RPC on another port, usually 8020")
 	}
-	if n-4 > f.max {
-		return nil, false, f.newOversizedFrameError(int64(n - 4))
+	if size-4 > f.max {
+		return nil, false, f.newOversizedFrameError(int64(size - 4))
 	}
-	if n == 4 && f.w-f.r >= 4 {
+	if size == 4 && f.w-f.r >= 4 {
 		return nil, false, fmt.Errorf("%w: empty", errFrame)
 	}
-	if f.w-f.r < n {
+	if f.w-f.r < size {
 		return nil, false, nil
 	}
-	frame = f.buf[f.r+4 : f.r+n : f.r+n]
-	f.r += n
+
+	frame = f.buf[f.r+4 : f.r+size : f.r+size]
+	f.r += size
 	return frame, true, nil
 }
 
@@ -161,7 +163,9 @@ func (f *frameReader) fillBuffer() error {
 	switch {
 	case f.r == f.w:
 		f.r, f.w = 0, 0
-		if len(f.buf) > maxRetainedReadBuffer || len(f.buf) > initialBufferSize && f.budget.IsOverHalfUsed() {
+		shouldShrink := len(f.buf) > maxRetainedReadBuffer ||
+			len(f.buf) > initialBufferSize && f.budget.IsOverHalfUsed()
+		if shouldShrink {
 			f.budget.Release(len(f.buf) - initialBufferSize)
 			f.buf = make([]byte, initialBufferSize)
 		}
@@ -170,6 +174,7 @@ func (f *frameReader) fillBuffer() error {
 			return err
 		}
 	}
+
 	n, err := f.src.Read(f.buf[f.w:])
 	f.w += n
 	if n > 0 {
@@ -186,20 +191,23 @@ func (f *frameReader) fillBuffer() error {
 
 // compactOrGrowBuffer makes room for more input by moving unread data or enlarging the buffer.
 func (f *frameReader) compactOrGrowBuffer() (err error) {
-	to := f.buf
+	dst := f.buf
 	switch {
 	case f.w-f.r == len(f.buf):
+		// The buffer is full of unread data. Double it, but not beyond the size of the frame.
 		size := 2 * len(f.buf)
-		if n := f.nextFrameSize(); n > len(f.buf) && size > n {
-			size = max(n, initialBufferSize)
+		if frameSize := f.nextFrameSize(); frameSize > len(f.buf) && size > frameSize {
+			size = max(frameSize, initialBufferSize)
 		}
-		if to, err = f.allocBuffer(size); err != nil {
+		dst, err = f.allocBuffer(size)
+		if err != nil {
 			return err
 		}
 	case f.r == 0:
 		return nil
 	}
-	f.w = copy(to, f.buf[f.r:f.w])
-	f.r, f.buf = 0, to
+
+	f.w = copy(dst, f.buf[f.r:f.w])
+	f.r, f.buf = 0, dst
 	return nil
 }

@@ -35,24 +35,22 @@ func (f *unconfirmedFrames) add(frameOffset int, term uint64) {
 // was waiting for the check with a StandbyException.
 func (f *unconfirmedFrames) replaceWithStandbyErrors(frames []byte, cause error) []byte {
 	var out []byte
-	from := 0
-	for _, at := range f.offsets {
-		end := at + 4 + int(binary.BigEndian.Uint32(frames[at:]))
-		head, _, err := cutDelimitedMessage(frames[at+4 : end])
-		var h responseHeader
+	copied := 0
+	for _, start := range f.offsets {
+		end := start + 4 + int(binary.BigEndian.Uint32(frames[start:]))
+		head, _, err := cutDelimitedMessage(frames[start+4 : end])
+		var header responseHeader
 		if err == nil {
-			err = h.decode(head)
+			err = header.decode(head)
 		}
 		if err != nil {
 			panic("hadooprpc: cannot decode this server's own response: " + err.Error())
 		}
-		out = append(out, frames[from:at]...)
-		out = appendErrorFrame(
-			out,
-			responseHeader{callID: h.callID, clientID: h.clientID},
-			&RemoteError{Class: classStandby, Message: cause.Error(), Detail: ErrorApplication},
-		)
-		from = end
+
+		out = append(out, frames[copied:start]...)
+		standby := &RemoteError{Class: classStandby, Message: cause.Error(), Detail: ErrorApplication}
+		out = appendErrorFrame(out, responseHeader{callID: header.callID, clientID: header.clientID}, standby)
+		copied = end
 	}
-	return append(out, frames[from:]...)
+	return append(out, frames[copied:]...)
 }

@@ -65,6 +65,7 @@ func (s *Server) Handle(protocol string, version uint64, methods Methods) {
 			panic(fmt.Sprintf("hadooprpc: method %s of %s has no permission", name, protocol))
 		}
 	}
+
 	if s.protocols == nil {
 		s.protocols = make(map[string]protocolEntry)
 	}
@@ -82,15 +83,16 @@ func (s *Server) Protocols() map[string]Methods {
 
 // serveCall passes a call to its method if the caller has the method's permission.
 func (s *Server) serveCall(methods Methods, c *Call) {
-	m, ok := methods[c.Method]
+	method, ok := methods[c.Method]
 	if !ok {
-		m, ok = methods[otherMethods]
+		method, ok = methods[otherMethods]
 	}
 	if !ok {
 		c.FailNoSuchMethod()
 		return
 	}
-	if err := s.checkPermission(&m, c); err != nil {
+
+	if err := s.checkPermission(&method, c); err != nil {
 		message := err.Error()
 		if e, ok := errors.AsType[*dfs.Error](err); ok {
 			message = e.Message()
@@ -98,18 +100,20 @@ func (s *Server) serveCall(methods Methods, c *Call) {
 		c.Fail(classAccessControl, message)
 		return
 	}
-	m.Serve(c)
+	method.Serve(c)
 }
 
 func (s *Server) checkPermission(m *Method, c *Call) error {
-	switch who := &c.Caller; {
+	switch caller := &c.Caller; {
 	case m.Permission == AnyUser || m.Permission == CheckedByHandler:
 		return nil
 	case m.Permission == Superuser && s.CheckSuperuser != nil:
-		return s.CheckSuperuser(who, cmp.Or(m.Operation, c.Method))
+		return s.CheckSuperuser(caller, cmp.Or(m.Operation, c.Method))
 	case m.Permission == DataNodes && s.CheckDataNode != nil:
-		return s.CheckDataNode(&Peer{User: who.User, RealUser: who.RealUser, Addr: who.Addr, Proof: who.Auth}, c.Protocol)
-	case m.Permission == DataNodes && who.Auth == nil: // with simple authentication, anyone can claim to be a DataNode
+		peer := &Peer{User: caller.User, RealUser: caller.RealUser, Addr: caller.Addr, Proof: caller.Auth}
+		return s.CheckDataNode(peer, c.Protocol)
+	case m.Permission == DataNodes && caller.Auth == nil:
+		// With simple authentication, any client can claim to be a DataNode.
 		return nil
 	}
 	return fmt.Errorf("Access denied for user %s to %s", c.Caller.User, c.Method)

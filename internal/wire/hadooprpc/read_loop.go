@@ -47,6 +47,7 @@ func (w *readerWatchdog) beginCall() uint64 {
 	call := w.calls + 1
 	w.calls = call
 	w.current.Store(call) // from now on the watchdog can replace this reader goroutine
+
 	if !w.armed.Load() {
 		w.armed.Store(true)
 		w.timer.Reset(watchdogInterval)
@@ -65,6 +66,7 @@ func (w *readerWatchdog) endCall(callNumber uint64) bool {
 func (w *readerWatchdog) takeOverIfHandlerBlocked() bool {
 	call := w.current.Load()
 	if call == 0 {
+		// Look again after disarming: a call that began just before has not restarted the timer.
 		w.armed.Store(false)
 		if w.current.Load() == 0 || !w.armed.CompareAndSwap(false, true) {
 			return false // no call is running, or a new call has already rearmed the timer
@@ -73,6 +75,7 @@ func (w *readerWatchdog) takeOverIfHandlerBlocked() bool {
 		w.armed.Store(false)
 		return true
 	}
+
 	w.timer.Reset(watchdogInterval)
 	return false
 }
@@ -80,17 +83,20 @@ func (w *readerWatchdog) takeOverIfHandlerBlocked() bool {
 // run serves the connection until it closes, or another goroutine takes over reading from it.
 func (c *serverConn) run() {
 	c.out.init(c.nc, cmp.Or(c.server.WriteTimeout, time.Minute), func(error) { c.abort() })
-	if ask := c.server.ConfirmLeader; ask != nil {
-		c.out.confirm = func(term uint64) error { return ask(c.ctx, term) }
+	if confirmLeader := c.server.ConfirmLeader; confirmLeader != nil {
+		c.out.confirm = func(term uint64) error { return confirmLeader(c.ctx, term) }
 	}
+
 	c.in = newFrameReader(c.nc, c.server.maxFrame())
 	c.in.budget = c.server.Budget
 	c.updateFrameLimit()
 	c.names = make(map[string]string)
 	c.caller.Protocol = "rpc"
 	c.caller.Addr = remoteAddr(c.nc)
+
 	c.watchdog.armed.Store(true)
 	c.watchdog.timer = time.AfterFunc(watchdogInterval, c.replaceBlockedReader)
+
 	err := c.handshake()
 	if err == nil {
 		err = c.readLoop()
@@ -98,28 +104,35 @@ func (c *serverConn) run() {
 	c.closeUnlessReaderReplaced(err)
 }
 
+// closeUnlessReaderReplaced finishes a reader goroutine that has stopped with err. It closes the
+// connection, unless another goroutine has taken over reading.
 func (c *serverConn) closeUnlessReaderReplaced(err error) {
 	if err == errReaderReplaced {
 		c.watchdog.blocked.Add(-1)
 		c.server.sockets.wg.Done()
 		return
 	}
+
 	defer c.server.removeConn(c)
 	defer c.in.returnMemoryToBudget()
+
+	// A fatalError tells the client why its connection is closed, so send it first.
 	isOversized := c.ready && errors.Is(err, errOversizedFrame)
 	if isOversized {
-		err = newFatalError(callIDConnError, FatalInvalidHeader, classRPCServer, "%v. Use shorter names or lists.", err)
+		err = newFatalError(callIDConnError, FatalInvalidHeader, classRPCServer,
+			"%v. Use shorter names or lists.", err)
 	}
-	var f *fatalError
-	if errors.As(err, &f) {
+	var fatal *fatalError
+	if errors.As(err, &fatal) {
 		c.out.mu.Lock()
-		c.out.buf = f.appendTo(c.out.buf)
+		c.out.buf = fatal.appendTo(c.out.buf)
 		c.out.mu.Unlock()
 		c.out.resumeFlushing(0)
 	}
 	if isOversized {
 		c.discardRefusedFrame()
 	}
+
 	if c.server.isClosing() || c.fatalSent.Load() {
 		c.drainInFlightCalls()
 	}
@@ -138,10 +151,11 @@ func (c *serverConn) handshake() error {
 	if c.server.isClosing() {
 		return ErrClosed
 	}
-	switch sasl, err := c.readPreamble(); {
+
+	switch usesSASL, err := c.readPreamble(); {
 	case err != nil:
 		return err
-	case sasl:
+	case usesSASL:
 		return c.authenticate()
 	}
 	return c.checkSimpleAuthAllowed(callIDConnError)
@@ -162,6 +176,7 @@ func (c *serverConn) readLoop() error {
 			return err
 		}
 		c.out.resumeFlushing(maxUnsent)
+
 		if err := c.updateLargeFrameDeadline(); err != nil {
 			return err
 		}
@@ -212,20 +227,24 @@ func (c *serverConn) countLoneCall() bool {
 // runHandler runs a call's handler. It returns false if the handler blocked for so long that
 // another goroutine took over reading the connection.
 func (c *serverConn) runHandler(call *Call) bool {
-	methods, buffer := c.last.methods, len(c.in.buf)
+	methods, bufferSize := c.last.methods, len(c.in.buf)
 	loneCalls := c.loneCalls.Load()
+
 	call.inline.number = c.watchdog.beginCall()
 	if c.watchdog.blocked.Load() > 0 {
 		call.Go(func() { c.server.serveCall(methods, call) })
 	} else {
 		c.server.serveCall(methods, call)
 	}
+
 	// A call that did not use Go is cheap, and the next such call should not wait for a slow one.
 	c.loneCalls.CompareAndSwap(loneCalls, 0)
+
 	stillReader := call.onWorker || c.watchdog.endCall(call.inline.number)
 	call.releaseAfterHandler(call.onWorker)
 	if !stillReader {
-		c.server.Budget.Release(buffer - initialBufferSize)
+		// The new reader has switched to another buffer, and left the old one to this goroutine.
+		c.server.Budget.Release(bufferSize - initialBufferSize)
 	}
 	return stillReader
 }
@@ -236,10 +255,12 @@ func (c *serverConn) replaceBlockedReader() {
 	if !c.watchdog.takeOverIfHandlerBlocked() {
 		return
 	}
+
 	c.watchdog.blocked.Add(1)
 	c.endTurn()
 	c.server.sockets.wg.Add(1) // make Close also wait for this replacement reader goroutine
 	c.in.switchToNewBuffer()
 	c.out.resumeFlushing(maxUnsent)
+
 	c.closeUnlessReaderReplaced(c.readLoop())
 }

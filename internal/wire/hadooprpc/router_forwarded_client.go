@@ -18,9 +18,11 @@ func (s *Server) applyRouterForwardedIdentity(c *protocol.Caller) {
 	if !slices.Contains(s.IPProxyUsers, cmp.Or(c.RealUser, c.User)) {
 		return
 	}
+
 	if addr, err := netip.ParseAddr(lookupCallerContextField(c.Context, "clientIp")); err == nil {
 		c.Addr = addr.Unmap()
 	}
+
 	client, clientErr := hex.DecodeString(lookupCallerContextField(c.Context, "clientId"))
 	call, callErr := strconv.ParseInt(lookupCallerContextField(c.Context, "clientCallId"), 10, 32)
 	if clientErr == nil && callErr == nil && len(client) == len(c.ID.Client) {

@@ -84,6 +84,7 @@ func cutProtobufField(b []byte) (f protoField, rest []byte, err error) {
 	}
 	f.num, f.typ = num, typ
 	b = b[n:]
+
 	switch typ {
 	case protowire.VarintType:
 		f.value, n = protowire.ConsumeVarint(b)
@@ -110,31 +111,34 @@ func (f protoField) isBytes(num protowire.Number) bool {
 func (h *requestHeader) decode(b []byte) error {
 	*h = requestHeader{kind: -1, op: -1, retry: -1}
 	for len(b) > 0 {
-		f, rest, err := cutProtobufField(b)
+		field, rest, err := cutProtobufField(b)
 		if err != nil {
 			return err
 		}
 		b = rest
+
 		switch {
-		case f.isVarint(1):
-			h.kind = int64(int32(f.value))
-		case f.isVarint(2):
-			h.op = int64(int32(f.value))
-		case f.isVarint(3):
-			h.callID = int32(protowire.DecodeZigZag(f.value & 0xffffffff))
+		case field.isVarint(1):
+			h.kind = int64(int32(field.value))
+		case field.isVarint(2):
+			h.op = int64(int32(field.value))
+		case field.isVarint(3):
+			h.callID = int32(protowire.DecodeZigZag(field.value & 0xffffffff))
 			h.hasCall = true
-		case f.isBytes(4):
-			h.clientID = f.bytes
-		case f.isVarint(5):
-			h.retry = int32(protowire.DecodeZigZag(f.value & 0xffffffff))
-		case f.isBytes(7):
-			if h.context, err = decodeCallerContext(f.bytes); err != nil {
+		case field.isBytes(4):
+			h.clientID = field.bytes
+		case field.isVarint(5):
+			h.retry = int32(protowire.DecodeZigZag(field.value & 0xffffffff))
+		case field.isBytes(7):
+			h.context, err = decodeCallerContext(field.bytes)
+			if err != nil {
 				return err
 			}
-		case f.isVarint(8):
-			h.state = optionalStateID{int64(f.value), true}
+		case field.isVarint(8):
+			h.state = optionalStateID{int64(field.value), true}
 		}
 	}
+
 	if !h.hasCall {
 		return fmt.Errorf("%w: request header without call id", errFrame)
 	}
@@ -159,20 +163,22 @@ func decodeCallerContext(b []byte) (text []byte, err error) {
 func (h *callHeader) decode(b []byte) error {
 	*h = callHeader{}
 	for len(b) > 0 {
-		f, rest, err := cutProtobufField(b)
+		field, rest, err := cutProtobufField(b)
 		if err != nil {
 			return err
 		}
 		b = rest
+
 		switch {
-		case f.isBytes(1):
-			h.method = f.bytes
-		case f.isBytes(2):
-			h.protocol = f.bytes
-		case f.isVarint(3):
-			h.version = f.value
+		case field.isBytes(1):
+			h.method = field.bytes
+		case field.isBytes(2):
+			h.protocol = field.bytes
+		case field.isVarint(3):
+			h.version = field.value
 		}
 	}
+
 	if h.method == nil || h.protocol == nil {
 		return fmt.Errorf("%w: call without method or protocol", errFrame)
 	}
@@ -183,24 +189,25 @@ func (h *callHeader) decode(b []byte) error {
 func (h *responseHeader) decode(b []byte) error {
 	*h = responseHeader{}
 	for len(b) > 0 {
-		f, rest, err := cutProtobufField(b)
+		field, rest, err := cutProtobufField(b)
 		if err != nil {
 			return err
 		}
 		b = rest
+
 		switch {
-		case f.isVarint(1):
-			h.callID = int32(uint32(f.value))
-		case f.isVarint(2):
-			h.status = int32(f.value)
-		case f.isBytes(4):
-			h.class = string(f.bytes)
-		case f.isBytes(5):
-			h.message = string(f.bytes)
-		case f.isVarint(6):
-			h.detail = Detail(int32(f.value))
-		case f.isVarint(9):
-			h.state = optionalStateID{int64(f.value), true}
+		case field.isVarint(1):
+			h.callID = int32(uint32(field.value))
+		case field.isVarint(2):
+			h.status = int32(field.value)
+		case field.isBytes(4):
+			h.class = string(field.bytes)
+		case field.isBytes(5):
+			h.message = string(field.bytes)
+		case field.isVarint(6):
+			h.detail = Detail(int32(field.value))
+		case field.isVarint(9):
+			h.state = optionalStateID{int64(field.value), true}
 		}
 	}
 	return nil
@@ -213,34 +220,37 @@ type connContext struct {
 	proxied         bool // whether the real user field is present, even if empty
 }
 
-func decodeConnContext(b []byte) (c connContext, err error) {
+func decodeConnContext(b []byte) (connCtx connContext, err error) {
 	for len(b) > 0 {
-		f, rest, err := cutProtobufField(b)
+		field, rest, err := cutProtobufField(b)
 		if err != nil {
-			return c, err
+			return connCtx, err
 		}
 		b = rest
-		if f.isBytes(3) {
-			c.protocol = string(f.bytes)
+
+		if field.isBytes(3) {
+			connCtx.protocol = string(field.bytes)
 		}
-		if !f.isBytes(2) {
+		if !field.isBytes(2) {
 			continue
 		}
-		for u := f.bytes; len(u) > 0; {
-			g, rest, err := cutProtobufField(u)
+
+		// Field 2 is a nested message with the effective and the real user.
+		for userInfo := field.bytes; len(userInfo) > 0; {
+			userField, rest, err := cutProtobufField(userInfo)
 			if err != nil {
-				return c, err
+				return connCtx, err
 			}
-			u = rest
+			userInfo = rest
 			switch {
-			case g.isBytes(1):
-				c.effective = string(g.bytes)
-			case g.isBytes(2):
-				c.real, c.proxied = string(g.bytes), true
+			case userField.isBytes(1):
+				connCtx.effective = string(userField.bytes)
+			case userField.isBytes(2):
+				connCtx.real, connCtx.proxied = string(userField.bytes), true
 			}
 		}
 	}
-	return c, nil
+	return connCtx, nil
 }
 
 // beginFrame reserves four bytes for a frame's length, which endFrame fills in.
@@ -259,14 +269,17 @@ func bytesFieldLen(n int) int { return 1 + uvarintLen(uint64(n)) + n }
 // appendTo appends the length-prefixed header to b.
 func (h *requestHeader) appendTo(b []byte) []byte {
 	call, retry := protowire.EncodeZigZag(int64(h.callID)), protowire.EncodeZigZag(int64(h.retry))
-	n := 2 + 2 + 1 + uvarintLen(call) + bytesFieldLen(len(h.clientID)) + 1 + uvarintLen(retry)
+
+	// The length comes first. Each tag takes one byte, as do the values of rpcKind and rpcOp.
+	size := 2 + 2 + 1 + uvarintLen(call) + bytesFieldLen(len(h.clientID)) + 1 + uvarintLen(retry)
 	if len(h.context) > 0 {
-		n += bytesFieldLen(bytesFieldLen(len(h.context)))
+		size += bytesFieldLen(bytesFieldLen(len(h.context)))
 	}
 	if h.state.known {
-		n += 1 + uvarintLen(uint64(h.state.id))
+		size += 1 + uvarintLen(uint64(h.state.id))
 	}
-	b = binary.AppendUvarint(b, uint64(n))
+	b = binary.AppendUvarint(b, uint64(size))
+
 	b = append(b, 1<<3, kindProtobuf, 2<<3, opFinalPacket, 3<<3)
 	b = binary.AppendUvarint(b, call)
 	b = appendBytesField(b, 4, h.clientID)
@@ -286,7 +299,9 @@ func (h *requestHeader) appendTo(b []byte) []byte {
 
 // appendCallHeader appends a length-prefixed RequestHeader.
 func appendCallHeader(b []byte, protocol string, version uint64, method string) []byte {
-	b = binary.AppendUvarint(b, uint64(bytesFieldLen(len(method))+bytesFieldLen(len(protocol))+1+uvarintLen(version)))
+	size := bytesFieldLen(len(method)) + bytesFieldLen(len(protocol)) + 1 + uvarintLen(version)
+	b = binary.AppendUvarint(b, uint64(size))
+
 	b = appendBytesField(b, 1, method)
 	b = appendBytesField(b, 2, protocol)
 	b = append(b, 3<<3)
@@ -295,20 +310,23 @@ func appendCallHeader(b []byte, protocol string, version uint64, method string) 
 
 // appendTo appends the length-prefixed header to b.
 func (h *responseHeader) appendTo(b []byte) []byte {
-	id, failed := uint64(uint32(h.callID)), h.status != statusSuccess
-	n := 1 + uvarintLen(id) + 2 + 2
+	callID, failed := uint64(uint32(h.callID)), h.status != statusSuccess
+
+	// The length comes first. Each tag takes one byte, as do the status and the IPC version.
+	size := 1 + uvarintLen(callID) + 2 + 2
 	if failed {
-		n += bytesFieldLen(len(h.class)) + bytesFieldLen(len(h.message)) + 1 + uvarintLen(uint64(h.detail))
+		size += bytesFieldLen(len(h.class)) + bytesFieldLen(len(h.message)) + 1 + uvarintLen(uint64(h.detail))
 	}
 	if len(h.clientID) > 0 {
-		n += bytesFieldLen(len(h.clientID))
+		size += bytesFieldLen(len(h.clientID))
 	}
 	if h.state.known {
-		n += 1 + uvarintLen(uint64(h.state.id))
+		size += 1 + uvarintLen(uint64(h.state.id))
 	}
-	b = binary.AppendUvarint(b, uint64(n))
+	b = binary.AppendUvarint(b, uint64(size))
+
 	b = append(b, 1<<3)
-	b = binary.AppendUvarint(b, id)
+	b = binary.AppendUvarint(b, callID)
 	b = append(b, 2<<3, byte(h.status), 3<<3, ipcVersion)
 	if failed {
 		b = appendBytesField(b, 4, h.class)
@@ -335,12 +353,18 @@ func appendErrorFrame(b []byte, h responseHeader, e *RemoteError) []byte {
 	if e.Fatal {
 		h.status = statusFatal
 	}
+
 	b, start := beginFrame(b)
 	return endFrame(h.appendTo(b), start)
 }
 
 func (h *responseHeader) toRemoteError() *RemoteError {
-	return &RemoteError{Class: h.class, Message: h.message + h.authMisconfigurationHint(), Detail: h.detail, Fatal: h.status == statusFatal}
+	return &RemoteError{
+		Class:   h.class,
+		Message: h.message + h.authMisconfigurationHint(),
+		Detail:  h.detail,
+		Fatal:   h.status == statusFatal,
+	}
 }
 
 // appendConnectionPreamble appends the "hrpc" magic, the IPC version and the auth protocol.

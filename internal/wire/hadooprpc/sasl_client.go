@@ -31,26 +31,37 @@ type Credentials struct {
 // runClientHandshake starts a client connection, with SASL if the client has credentials. It
 // returns bytes to send before the first call, and the SASL wrapper for all outgoing frames, if
 // any.
-func runClientHandshake(ctx context.Context, nc net.Conn, in *frameReader, opts *Options) (firstBytes []byte, wrapper *frameWrapper, err error) {
+func runClientHandshake(
+	ctx context.Context, nc net.Conn, in *frameReader, opts *Options,
+) (firstBytes []byte, wrapper *frameWrapper, err error) {
 	if opts.Auth == nil {
-		return appendConnContext(appendConnectionPreamble(nil, authNone), opts.User, opts.RealUser, opts.Protocol), nil, nil
+		preamble := appendConnectionPreamble(nil, authNone)
+		return appendConnContext(preamble, opts.User, opts.RealUser, opts.Protocol), nil, nil
 	}
-	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) }) // ignore the error: later I/O on a closed connection fails too
-	c := saslClient{nc: nc, in: in, Credentials: opts.Auth}
-	session, err := c.authenticate()
+
+	// A deadline in the past interrupts the handshake when ctx is done.
+	stop := context.AfterFunc(ctx, func() {
+		_ = nc.SetDeadline(time.Unix(1, 0)) // ignore the error: later I/O on a closed connection fails too
+	})
+	client := saslClient{nc: nc, in: in, Credentials: opts.Auth}
+	session, err := client.authenticate()
 	if !stop() {
 		return nil, nil, ctx.Err()
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	user, real := opts.User, opts.RealUser
+
+	// A token identifies its user by itself. A Kerberos client names its principal, unless the
+	// client is a proxy for another user.
+	user, realUser := opts.User, opts.RealUser
 	switch {
-	case c.method == methodToken:
-		user, real = "", ""
-	case c.method == methodKerberos && real == "":
-		user = c.Login.Principal()
+	case client.method == methodToken:
+		user, realUser = "", ""
+	case client.method == methodKerberos && realUser == "":
+		user = client.Login.Principal()
 	}
+
 	if session != nil && session.Layer != nil {
 		in.wrapped = &frameUnwrapper{
 			layer:       session.Layer,
@@ -59,7 +70,7 @@ func runClientHandshake(ctx context.Context, nc net.Conn, in *frameReader, opts 
 		}
 		wrapper = &frameWrapper{layer: session.Layer, header: saslRequestHeader}
 	}
-	return appendConnContext(nil, user, real, opts.Protocol), wrapper, nil
+	return appendConnContext(nil, user, realUser, opts.Protocol), wrapper, nil
 }
 
 func authErrorf(format string, args ...any) error {
@@ -77,40 +88,47 @@ type saslClient struct {
 
 // authenticate runs the handshake. The session is nil after a fallback to simple authentication.
 func (c *saslClient) authenticate() (session *sasl.Session, err error) {
-	m, err := c.sendAndReceive(appendConnectionPreamble(nil, authSASL), &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_NEGOTIATE)})
+	negotiate := &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_NEGOTIATE)}
+	reply, err := c.sendAndReceive(appendConnectionPreamble(nil, authSASL), negotiate)
 	if err != nil {
 		return nil, err
 	}
-	if m.GetState() == hdfspb.RpcSasl_SUCCESS {
+	if reply.GetState() == hdfspb.RpcSasl_SUCCESS {
 		return nil, c.checkSimpleAuthFallbackAllowed()
 	}
-	auth, mechanism, err := c.chooseAuthMethod(m.Auths)
+
+	auth, mechanism, err := c.chooseAuthMethod(reply.Auths)
 	if err != nil {
 		return nil, err
 	}
-	next := &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_INITIATE), Auths: []*hdfspb.RpcSasl_Auth{auth}}
-	in := auth.Challenge
+	request := &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_INITIATE), Auths: []*hdfspb.RpcSasl_Auth{auth}}
+	challenge := auth.Challenge
 	auth.Challenge = nil
-	if mechanism == nil {
-		_, err := c.nc.Write(appendSASLFrame(nil, saslRequestHeader, next))
+	if mechanism == nil { // simple authentication, to which the server sends no reply
+		_, err := c.nc.Write(appendSASLFrame(nil, saslRequestHeader, request))
 		return nil, err
 	}
-	for m.GetState() != hdfspb.RpcSasl_SUCCESS {
+
+	// Answer challenges until the server reports success.
+	for reply.GetState() != hdfspb.RpcSasl_SUCCESS {
 		if session != nil {
 			return nil, authErrorf("the server sent another SASL message after the negotiation was complete")
 		}
-		if next.Token, session, err = mechanism.Step(in); err == nil {
-			m, err = c.sendAndReceive(nil, next)
+		request.Token, session, err = mechanism.Step(challenge)
+		if err == nil {
+			reply, err = c.sendAndReceive(nil, request)
 		} else if errors.Is(err, sasl.ErrNoCommonLevel) {
 			err = authErrorf("%v. Set the same hadoop.rpc.protection on both ends", err)
 		}
 		if err != nil {
 			return nil, err
 		}
-		in, next = m.Token, &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_RESPONSE)}
+		challenge, request = reply.Token, &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_RESPONSE)}
 	}
+
+	// The server's success message may carry the token that completes the mechanism.
 	if session == nil {
-		_, session, err = mechanism.Step(in)
+		_, session, err = mechanism.Step(challenge)
 	}
 	if err == nil && session == nil {
 		err = authErrorf("the server ended the SASL negotiation without authenticating itself")
@@ -142,20 +160,26 @@ func (h *responseHeader) authMisconfigurationHint() string {
 }
 
 // chooseAuthMethod picks the first of the server's authentication methods that the client can use.
+// The mechanism is nil for simple authentication.
 func (c *saslClient) chooseAuthMethod(offer []*hdfspb.RpcSasl_Auth) (*hdfspb.RpcSasl_Auth, sasl.Mechanism, error) {
 	levels := cmp.Or(c.Levels, dfs.ProtectAuthentication)
 	var methods []string
-	for _, a := range offer {
-		c.method = a.GetMethod()
+	for _, auth := range offer {
+		c.method = auth.GetMethod()
 		switch {
 		case c.method == methodToken && c.Token != nil:
 			user, password := sasl.TokenCredentials(c.Token)
-			return a, &sasl.DigestClient{User: user, Password: password, URI: a.GetProtocol() + "/" + a.GetServerId(), Levels: levels}, nil
+			return auth, &sasl.DigestClient{
+				User:     user,
+				Password: password,
+				URI:      auth.GetProtocol() + "/" + auth.GetServerId(),
+				Levels:   levels,
+			}, nil
 		case c.method == methodKerberos && c.Login != nil:
-			err := c.checkServerPrincipal(a.GetProtocol() + "/" + a.GetServerId())
-			return a, &sasl.GSSAPIClient{Login: c.Login, Service: c.service, Levels: levels}, err
+			err := c.checkServerPrincipal(auth.GetProtocol() + "/" + auth.GetServerId())
+			return auth, &sasl.GSSAPIClient{Login: c.Login, Service: c.service, Levels: levels}, err
 		case c.method == methodSimple:
-			return a, nil, c.checkSimpleAuthFallbackAllowed()
+			return auth, nil, c.checkSimpleAuthFallbackAllowed()
 		}
 		methods = append(methods, c.method)
 	}
@@ -169,6 +193,7 @@ func (c *saslClient) checkServerPrincipal(name string) error {
 	if strings.Contains(name, "@") || !kerberos.MatchesPrincipal(pattern, name) {
 		return authErrorf("Server has invalid Kerberos principal: %s, doesn't match the pattern: %s", name, c.Server)
 	}
+
 	c.service = name
 	if realm != "" && !strings.Contains(realm, "*") {
 		c.service += "@" + realm
@@ -181,20 +206,23 @@ func (c *saslClient) sendAndReceive(prefix []byte, m *hdfspb.RpcSasl) (*hdfspb.R
 	if _, err := c.nc.Write(appendSASLFrame(prefix, saslRequestHeader, m)); err != nil {
 		return nil, err
 	}
+
 	frame, err := c.in.readFrame()
 	if err != nil {
 		return nil, err
 	}
 	head, body, err := cutDelimitedMessage(frame)
-	var h responseHeader
-	if err != nil || h.decode(head) != nil {
+	var header responseHeader
+	if err != nil || header.decode(head) != nil {
 		return nil, errFrame
 	}
-	if h.status == statusSuccess {
+	if header.status == statusSuccess {
 		return decodeSASLMessage(body)
 	}
+
 	if c.service != "" {
-		c.Login.DropServiceTicket(c.service) // drop the cached ticket, as the server's key might have changed
+		// Drop the cached ticket, because the server's key might have changed.
+		c.Login.DropServiceTicket(c.service)
 	}
-	return nil, h.toRemoteError()
+	return nil, header.toRemoteError()
 }

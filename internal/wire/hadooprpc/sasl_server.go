@@ -74,7 +74,8 @@ type saslServer struct {
 func (c *serverConn) reportAuthFailure(cause error, callID int32, class, text string) error {
 	c.server.stats.authFailures.Add(1)
 	if c.server.Log != nil && c.server.sockets.authLogLimiter.Allow() {
-		c.server.Log.Warn("authentication failed", "addr", c.caller.Addr, "cause", netlimit.TruncateForLog(cause.Error()))
+		c.server.Log.Warn("authentication failed",
+			"addr", c.caller.Addr, "cause", netlimit.TruncateForLog(cause.Error()))
 	}
 	return newFatalError(callID, FatalUnauthorized, class, "%s", text)
 }
@@ -84,31 +85,36 @@ func (c *serverConn) checkSimpleAuthAllowed(callID int32) error {
 	if a := c.server.Auth; a == nil || a.Acceptor == nil {
 		return nil
 	}
-	return c.reportAuthFailure(errors.New("the client doesn't use Kerberos: its hadoop.security.authentication is simple"), callID, classAccessControl,
+
+	cause := errors.New("the client doesn't use Kerberos: its hadoop.security.authentication is simple")
+	return c.reportAuthFailure(cause, callID, classAccessControl,
 		"SIMPLE authentication is not enabled.  Available:[TOKEN, KERBEROS]")
 }
 
 // authenticate runs the SASL handshake. If Auth is nil, it tells the client to use simple auth.
 func (c *serverConn) authenticate() error {
-	d := saslServer{conn: c, auth: c.server.Auth}
+	ss := saslServer{conn: c, auth: c.server.Auth}
 	for done := false; !done; {
-		m, err := d.receiveMessage()
+		msg, err := ss.receiveMessage()
 		if err != nil {
 			return err
 		}
-		switch state := m.GetState(); {
-		case d.auth == nil && state == hdfspb.RpcSasl_NEGOTIATE:
-			done, err = true, d.sendMessage(hdfspb.RpcSasl_SUCCESS, nil)
-		case d.auth == nil:
-			err = newFatalError(callIDSASL, FatalUnauthorized, classAccessControl, "SASL authentication is not offered here")
-		case state == hdfspb.RpcSasl_NEGOTIATE && d.digest == nil && d.mechanism == nil:
-			err = d.offerAuthMethods()
+
+		switch state := msg.GetState(); {
+		case ss.auth == nil && state == hdfspb.RpcSasl_NEGOTIATE:
+			done, err = true, ss.sendMessage(hdfspb.RpcSasl_SUCCESS, nil)
+		case ss.auth == nil:
+			err = newFatalError(callIDSASL, FatalUnauthorized, classAccessControl,
+				"SASL authentication is not offered here")
+		case state == hdfspb.RpcSasl_NEGOTIATE && ss.digest == nil && ss.mechanism == nil:
+			err = ss.offerAuthMethods()
 		case state == hdfspb.RpcSasl_NEGOTIATE:
-			err = newFatalError(callIDSASL, FatalUnauthorized, classAccessControl, "Client already attempted negotiation")
-		case state == hdfspb.RpcSasl_INITIATE && d.mechanism == nil && len(m.Auths) == 1:
-			done, err = d.handleSASLInitiate(m.Auths[0].GetMethod(), m.Token)
-		case state == hdfspb.RpcSasl_RESPONSE && d.mechanism != nil:
-			done, err = d.handleSASLToken(m.Token)
+			err = newFatalError(callIDSASL, FatalUnauthorized, classAccessControl,
+				"Client already attempted negotiation")
+		case state == hdfspb.RpcSasl_INITIATE && ss.mechanism == nil && len(msg.Auths) == 1:
+			done, err = ss.handleSASLInitiate(msg.Auths[0].GetMethod(), msg.Token)
+		case state == hdfspb.RpcSasl_RESPONSE && ss.mechanism != nil:
+			done, err = ss.handleSASLToken(msg.Token)
 		case state == hdfspb.RpcSasl_WRAP:
 			err = newFatalError(callIDSASL, FatalInvalidHeader, classSASL, "Server is not wrapping data")
 		default:
@@ -126,6 +132,7 @@ func (ss *saslServer) receiveMessage() (*hdfspb.RpcSasl, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	body, err := ss.conn.decodeRequestHeader(frame)
 	switch id := ss.conn.request.callID; {
 	case err != nil:
@@ -133,8 +140,10 @@ func (ss *saslServer) receiveMessage() (*hdfspb.RpcSasl, error) {
 	case id >= 0 && ss.auth != nil:
 		return nil, newFatalError(id, FatalInvalidHeader, classRPCServer, "Connection context not established")
 	case id != callIDSASL:
-		return nil, newFatalError(id, FatalInvalidHeader, classRPCServer, "Connection header sent during SASL negotiation")
+		return nil, newFatalError(id, FatalInvalidHeader, classRPCServer,
+			"Connection header sent during SASL negotiation")
 	}
+
 	m, err := decodeSASLMessage(body)
 	if err != nil {
 		return nil, newFatalError(callIDSASL, FatalDeserializing, classRPCServer, "Error decoding RpcSaslProto")
@@ -148,7 +157,9 @@ func (ss *saslServer) sendMessage(state hdfspb.RpcSasl_State, token []byte, auth
 	if err := ss.conn.nc.SetWriteDeadline(time.Now().Add(ss.conn.server.handshakeTimeout())); err != nil {
 		return err
 	}
-	_, err := ss.conn.nc.Write(appendSASLFrame(nil, saslResponseHeader, &hdfspb.RpcSasl{State: &state, Token: token, Auths: auths}))
+
+	msg := &hdfspb.RpcSasl{State: &state, Token: token, Auths: auths}
+	_, err := ss.conn.nc.Write(appendSASLFrame(nil, saslResponseHeader, msg))
 	return err
 }
 
@@ -157,7 +168,12 @@ func (ss *saslServer) allowedLevels() dfs.Protection {
 }
 
 func (ss *saslServer) newDigestServer() *sasl.DigestServer {
-	return &sasl.DigestServer{Realm: tokenRealm, URI: tokenURI, Levels: ss.allowedLevels(), Password: ss.lookupTokenPassword}
+	return &sasl.DigestServer{
+		Realm:    tokenRealm,
+		URI:      tokenURI,
+		Levels:   ss.allowedLevels(),
+		Password: ss.lookupTokenPassword,
+	}
 }
 
 // offerAuthMethods sends the supported authentication methods. TOKEN is always listed first,
@@ -165,13 +181,25 @@ func (ss *saslServer) newDigestServer() *sasl.DigestServer {
 func (ss *saslServer) offerAuthMethods() error {
 	ss.digest = ss.newDigestServer()
 	challenge, _, _ := ss.digest.Step(nil) // the first DIGEST-MD5 step cannot fail
-	other := &hdfspb.RpcSasl_Auth{Method: new(methodSimple), Mechanism: new("")}
-	if a := ss.auth.Acceptor; a != nil {
-		service, host := kerberos.ServiceAndHost(a.Principal())
-		other = &hdfspb.RpcSasl_Auth{Method: new(methodKerberos), Mechanism: new("GSSAPI"), Protocol: &service, ServerId: &host}
+	tokenAuth := &hdfspb.RpcSasl_Auth{
+		Method:    new(methodToken),
+		Mechanism: new("DIGEST-MD5"),
+		Protocol:  new(""),
+		ServerId:  new(tokenRealm),
+		Challenge: challenge,
 	}
-	return ss.sendMessage(hdfspb.RpcSasl_NEGOTIATE, nil,
-		&hdfspb.RpcSasl_Auth{Method: new(methodToken), Mechanism: new("DIGEST-MD5"), Protocol: new(""), ServerId: new(tokenRealm), Challenge: challenge}, other)
+
+	otherAuth := &hdfspb.RpcSasl_Auth{Method: new(methodSimple), Mechanism: new("")}
+	if acceptor := ss.auth.Acceptor; acceptor != nil {
+		service, host := kerberos.ServiceAndHost(acceptor.Principal())
+		otherAuth = &hdfspb.RpcSasl_Auth{
+			Method:    new(methodKerberos),
+			Mechanism: new("GSSAPI"),
+			Protocol:  &service,
+			ServerId:  &host,
+		}
+	}
+	return ss.sendMessage(hdfspb.RpcSasl_NEGOTIATE, nil, tokenAuth, otherAuth)
 }
 
 func (ss *saslServer) handleSASLInitiate(method string, token []byte) (done bool, err error) {
@@ -186,25 +214,31 @@ func (ss *saslServer) handleSASLInitiate(method string, token []byte) (done bool
 	case ss.digest == nil:
 		return false, ss.offerAuthMethods()
 	default:
-		return false, newFatalError(callIDSASL, FatalUnauthorized, classAccessControl, "%.40s authentication is not enabled.", method)
+		return false, newFatalError(callIDSASL, FatalUnauthorized, classAccessControl,
+			"%.40s authentication is not enabled.", method)
 	}
 	return ss.handleSASLToken(token)
 }
 
 // lookupTokenPassword returns the password of the token named by a DIGEST-MD5 user name.
 func (ss *saslServer) lookupTokenPassword(user string) (_ string, err error) {
-	if ss.ownerID, err = base64.StdEncoding.DecodeString(user); err != nil || ss.auth.Token == nil {
+	ss.ownerID, err = base64.StdEncoding.DecodeString(user)
+	if err != nil || ss.auth.Token == nil {
 		return "", dfs.Errorf(dfs.InvalidToken, "Can't de-serialize tokenIdentifier")
 	}
+
 	ss.owner, err = ss.auth.Token(ss.ownerID)
 	return base64.StdEncoding.EncodeToString(ss.owner.Password), err
 }
 
+// handleSASLToken runs one step of the SASL mechanism, and sends the next challenge or the success
+// message. done reports whether the client is now authenticated.
 func (ss *saslServer) handleSASLToken(token []byte) (done bool, err error) {
-	out, session, err := ss.mechanism.Step(token)
+	reply, session, err := ss.mechanism.Step(token)
 	if err == nil && session != nil {
 		err = ss.setCallerIdentity(session)
 	}
+
 	switch {
 	case dfs.Is(err, dfs.Standby):
 		return false, newFatalError(callIDSASL, FatalUnauthorized, classStandby, "%v", err)
@@ -219,32 +253,41 @@ func (ss *saslServer) handleSASLToken(token []byte) (done bool, err error) {
 	case err != nil:
 		return false, ss.conn.reportAuthFailure(err, callIDSASL, classSASL, err.Error())
 	case session == nil:
-		return false, ss.sendMessage(hdfspb.RpcSasl_CHALLENGE, out)
+		return false, ss.sendMessage(hdfspb.RpcSasl_CHALLENGE, reply)
 	}
+
 	ss.conn.server.stats.authSuccesses.Add(1)
 	if session.Layer != nil {
 		ss.conn.in.wrapped = &frameUnwrapper{
-			layer:       session.Layer,
-			onUnwrapped: func() error { return ss.conn.checkUnprotectedRequestAllowed(session.OneWay && !ss.auth.Strict) },
+			layer: session.Layer,
+			onUnwrapped: func() error {
+				return ss.conn.checkUnprotectedRequestAllowed(session.OneWay && !ss.auth.Strict)
+			},
 		}
 		ss.conn.in.wrapped.allowUnwrappedContext = ss.method == methodToken && !ss.auth.Strict
 		ss.conn.out.wrapped = &frameWrapper{layer: session.Layer, header: saslResponseHeader}
 	}
-	return true, ss.sendMessage(hdfspb.RpcSasl_SUCCESS, out)
+	return true, ss.sendMessage(hdfspb.RpcSasl_SUCCESS, reply)
 }
 
 // setCallerIdentity records the authenticated user on the connection.
-func (ss *saslServer) setCallerIdentity(s *sasl.Session) (err error) {
-	proof := &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: s.Peer}
+func (ss *saslServer) setCallerIdentity(session *sasl.Session) (err error) {
+	authInfo := &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: session.Peer}
 	if ss.method == methodToken {
-		proof = &protocol.AuthInfo{
+		authInfo = &protocol.AuthInfo{
 			Method:    protocol.AuthToken,
 			Principal: ss.owner.User,
-			Token:     &dfs.Token{Identifier: slices.Clone(ss.ownerID), Password: ss.owner.Password, Kind: ss.owner.Kind},
+			Token: &dfs.Token{
+				Identifier: slices.Clone(ss.ownerID),
+				Password:   ss.owner.Password,
+				Kind:       ss.owner.Kind,
+			},
 		}
 	}
-	ss.conn.caller.Auth = proof
-	if ss.conn.caller.User, err = ss.auth.ShortName(proof.Principal); err == nil && ss.owner.RealUser != "" {
+	ss.conn.caller.Auth = authInfo
+
+	ss.conn.caller.User, err = ss.auth.ShortName(authInfo.Principal)
+	if err == nil && ss.owner.RealUser != "" {
 		ss.conn.caller.RealUser, err = ss.auth.ShortName(ss.owner.RealUser)
 	}
 	return err
@@ -265,6 +308,7 @@ func (c *serverConn) checkUnprotectedRequestAllowed(allowed bool) error {
 		const text = "Client sent an unprotected request although integrity or privacy was negotiated"
 		return c.reportAuthFailure(errors.New(text), callIDConnError, classSASL, text)
 	}
+
 	if c.server.stats.unwrapped.Add(1) == 1 && c.server.Log != nil {
 		c.server.Log.Warn("a client sends unprotected requests although integrity or privacy was negotiated: "+
 			"redoubt.rpc.protection.strict=true refuses such clients",
@@ -280,30 +324,33 @@ func (c *serverConn) setEffectiveUser(connCtx connContext) error {
 		return newFatalError(callIDConnContext, FatalUnauthorized, classAccessControl,
 			"the user name has %d bytes, but the limit is %d", n, dfs.MaxNameLength)
 	}
-	proof := c.caller.Auth
-	if proof == nil {
+
+	// With simple authentication, the client is who it claims to be.
+	authInfo := c.caller.Auth
+	if authInfo == nil {
 		if connCtx.effective == "" || connCtx.proxied && connCtx.real == "" {
-			return newFatalError(callIDConnContext, FatalUnauthorized, classAccessControl, "the connection context has no user")
+			return newFatalError(callIDConnContext, FatalUnauthorized, classAccessControl,
+				"the connection context has no user")
 		}
 		c.caller.User, c.caller.RealUser = ShortUserName(connCtx.effective), ShortUserName(connCtx.real)
 		c.peer = Peer{User: connCtx.effective, RealUser: connCtx.real, Addr: c.caller.Addr}
 		return nil
 	}
+
+	// A client with a token may name only the token's owner.
 	user, err := c.server.Auth.ShortName(cmp.Or(connCtx.effective, c.caller.User))
-	if err == nil && user != c.caller.User && proof.Method == protocol.AuthToken {
-		err = dfs.Errorf(
-			dfs.Permission,
+	if err == nil && user != c.caller.User && authInfo.Method == protocol.AuthToken {
+		err = dfs.Errorf(dfs.Permission,
 			"Authenticated user (%s (auth:TOKEN)) doesn't match what the client claims to be (%s (auth:SIMPLE))",
-			proof.Principal,
-			connCtx.effective,
-		)
+			authInfo.Principal, connCtx.effective)
 	}
 	if err != nil {
 		return c.reportAuthFailure(err, callIDConnContext, classAccessControl, err.Error())
 	}
+
 	if user != c.caller.User {
 		c.caller.User, c.caller.RealUser = user, c.caller.User
 	}
-	c.peer = Peer{User: c.caller.User, RealUser: c.caller.RealUser, Addr: c.caller.Addr, Proof: proof}
+	c.peer = Peer{User: c.caller.User, RealUser: c.caller.RealUser, Addr: c.caller.Addr, Proof: authInfo}
 	return nil
 }

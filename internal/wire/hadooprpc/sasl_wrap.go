@@ -50,18 +50,27 @@ func (w *frameWrapper) wrapFrames(frames []byte) (out []byte, err error) {
 	if w == nil {
 		return frames, nil
 	}
+
 	token := w.token
 	for out = w.out[:0]; len(frames) > 0; {
-		n := 4 + binary.BigEndian.Uint32(frames)
-		if token, err = w.layer.Wrap(token[:0], frames[:n]); err != nil {
+		frameSize := 4 + binary.BigEndian.Uint32(frames)
+		token, err = w.layer.Wrap(token[:0], frames[:frameSize])
+		if err != nil {
 			return nil, err
 		}
+
+		// Encode the RpcSasl message by hand: field 2 is its state, and field 3 is its token.
 		var start int
 		out, start = beginFrame(out)
-		out = binary.AppendUvarint(append(out, w.header...), uint64(2+bytesFieldLen(len(token))))
-		out = endFrame(appendBytesField(append(out, 2<<3, byte(hdfspb.RpcSasl_WRAP)), 3, token), start)
-		frames = frames[n:]
+		out = append(out, w.header...)
+		out = binary.AppendUvarint(out, uint64(2+bytesFieldLen(len(token))))
+		out = append(out, 2<<3, byte(hdfspb.RpcSasl_WRAP))
+		out = appendBytesField(out, 3, token)
+		out = endFrame(out, start)
+		frames = frames[frameSize:]
 	}
+
+	// Keep only small buffers for reuse.
 	if cap(out) <= initialBufferSize {
 		w.token, w.out = token, out
 	}
@@ -83,28 +92,31 @@ type frameUnwrapper struct {
 }
 
 // nextFrame returns the next completely buffered RPC frame, with its SASL wrapping removed.
-func (u *frameUnwrapper) nextFrame(f *frameReader) (frame []byte, ok bool, err error) {
+func (u *frameUnwrapper) nextFrame(in *frameReader) (frame []byte, ok bool, err error) {
 	for {
+		// An earlier token may have held further frames.
 		if len(u.rest) >= 4 {
-			n := int64(binary.BigEndian.Uint32(u.rest))
-			if n == 0 {
+			length := int64(binary.BigEndian.Uint32(u.rest))
+			if length == 0 {
 				return nil, false, fmt.Errorf("%w: empty", errFrame)
 			}
-			if n > int64(f.max) {
-				return nil, false, f.newOversizedFrameError(n)
+			if length > int64(in.max) {
+				return nil, false, in.newOversizedFrameError(length)
 			}
-			if end := 4 + n; end <= int64(len(u.rest)) {
+			if end := 4 + length; end <= int64(len(u.rest)) {
 				frame, u.rest = u.rest[4:end:end], u.rest[end:]
 				return frame, true, nil
 			}
 		}
-		if err := u.savePartialFrame(f); err != nil {
+
+		if err := u.savePartialFrame(in); err != nil {
 			return nil, false, err
 		}
-		frame, ok, err = f.nextRawFrame()
+		frame, ok, err = in.nextRawFrame()
 		if !ok {
 			return nil, false, err
 		}
+
 		token, wrapped := u.extractSASLWrapPayload(frame)
 		mayBeContext := u.allowUnwrappedContext
 		u.allowUnwrappedContext = false
@@ -117,6 +129,7 @@ func (u *frameUnwrapper) nextFrame(f *frameReader) (frame []byte, ok bool, err e
 			}
 			return frame, err == nil, err
 		}
+
 		message, err := u.layer.Unwrap(token)
 		if err != nil {
 			return nil, false, err
@@ -140,6 +153,7 @@ func (u *frameUnwrapper) savePartialFrame(f *frameReader) error {
 	if u.budgeted == 0 || len(u.rest) == 0 {
 		u.rest = slices.Concat(u.rest) // copy the partial frame out of the read buffer
 	}
+
 	if more := len(u.rest) - u.budgeted; more < 0 {
 		f.budget.Release(-more)
 	} else if more > 0 {
@@ -164,14 +178,16 @@ func (u *frameUnwrapper) extractSASLWrapPayload(frame []byte) (token []byte, wra
 	if err != nil || !wrapped {
 		return nil, false
 	}
+
+	// In the RpcSasl message, field 2 is the state, and field 3 is the token.
 	wrapped = false
 	for body, _, err = cutDelimitedMessage(body); err == nil && len(body) > 0; {
-		var f protoField
-		f, body, err = cutProtobufField(body)
-		if f.isVarint(2) {
-			wrapped = f.value == uint64(hdfspb.RpcSasl_WRAP)
-		} else if f.isBytes(3) {
-			token = f.bytes
+		var field protoField
+		field, body, err = cutProtobufField(body)
+		if field.isVarint(2) {
+			wrapped = field.value == uint64(hdfspb.RpcSasl_WRAP)
+		} else if field.isBytes(3) {
+			token = field.bytes
 		}
 	}
 	return token, wrapped && err == nil

@@ -125,6 +125,7 @@ func (s *Server) Validate() error {
 			errs = append(errs, fmt.Errorf("hadooprpc: %s is negative: %d", name, v))
 		}
 	}
+
 	check("MaxFrame", int64(s.MaxFrame))
 	check("MaxInFlight", int64(s.MaxInFlight))
 	check("MaxWorkers", int64(s.MaxWorkers))
@@ -143,9 +144,11 @@ func (s *Server) init() {
 	if s.Budget == nil {
 		s.Budget = membudget.New(dfs.MaxBuffered)
 	}
+
 	s.sockets.slots = netlimit.NewSlots(s.maxConns())
 	s.sockets.slots.Refuser = &s.sockets.refuser
-	s.sockets.refuser.Response = appendErrorFrame(nil, responseHeader{callID: callIDConnError}, &s.tooManyConnsError().RemoteError)
+	s.sockets.refuser.Response = appendErrorFrame(nil, responseHeader{callID: callIDConnError},
+		&s.tooManyConnsError().RemoteError)
 	if s.Log != nil {
 		s.sockets.refuser.OnReject = netlimit.LogRejections(s.Log, "the RPC port", s.maxConns())
 	}
@@ -155,7 +158,8 @@ func (s *Server) maxConns() int { return cmp.Or(s.MaxConns, 16384) }
 
 // tooManyConnsError returns the retriable error for a connection beyond MaxConns.
 func (s *Server) tooManyConnsError() *fatalError {
-	return newFatalError(callIDConnError, ErrorServer, classRetriable, "Server too busy: all of its %d connections are in use", s.maxConns())
+	return newFatalError(callIDConnError, ErrorServer, classRetriable,
+		"Server too busy: all of its %d connections are in use", s.maxConns())
 }
 
 // RefusedConns returns how many connections were rejected because of MaxConns.
@@ -177,6 +181,7 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 	s.once.Do(s.init)
 	defer l.Close()
+
 	s.sockets.mu.Lock()
 	if s.sockets.closed {
 		s.sockets.mu.Unlock()
@@ -201,17 +206,20 @@ func (s *Server) Serve(l net.Listener) error {
 			}
 			continue
 		}
+
 		s.sockets.mu.Lock()
 		closed := s.sockets.closed
 		s.sockets.mu.Unlock()
 		if closed {
 			return ErrClosed
 		}
-		var ne net.Error
-		if !errors.As(err, &ne) || errors.Is(err, net.ErrClosed) {
+		var netErr net.Error
+		if !errors.As(err, &netErr) || errors.Is(err, net.ErrClosed) {
 			return fmt.Errorf("hadooprpc: accept: %w", err)
 		}
-		s.logInfo("accept failed", "err", err) // retry temporary errors, such as EMFILE, with backoff
+
+		// Retry temporary errors, such as EMFILE, with backoff.
+		s.logInfo("accept failed", "err", err)
 		time.Sleep(delays.NextBackOff())
 	}
 }
@@ -229,6 +237,7 @@ func (s *Server) ServeConn(nc net.Conn) {
 func (s *Server) addConn(nc net.Conn) *serverConn {
 	c := &serverConn{server: s, nc: countingConn{nc, &s.stats}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+
 	s.sockets.mu.Lock()
 	defer s.sockets.mu.Unlock()
 	if s.sockets.conns == nil {
@@ -239,6 +248,7 @@ func (s *Server) addConn(nc net.Conn) *serverConn {
 		_ = nc.Close() // ignore the close error: the connection was never served
 		return nil
 	}
+
 	c.slot = s.sockets.slots.Acquire(evictableConn{nc, c})
 	if c.slot == nil {
 		c.cancel()
@@ -246,6 +256,7 @@ func (s *Server) addConn(nc net.Conn) *serverConn {
 		return nil
 	}
 	c.slot.Busy = func() bool { return c.inflight.Load() > 0 }
+
 	s.sockets.conns[c] = struct{}{}
 	s.sockets.wg.Add(1)
 	return c
@@ -265,6 +276,7 @@ func (e evictableConn) Close() error {
 func (s *Server) removeConn(c *serverConn) {
 	c.slot.Release()
 	c.accounts.leave()
+
 	s.sockets.mu.Lock()
 	delete(s.sockets.conns, c)
 	s.sockets.mu.Unlock()
@@ -282,6 +294,7 @@ func (s *Server) ConnCount() int {
 // cancels their contexts. It returns when all the server's goroutines have exited.
 func (s *Server) Close() error {
 	s.once.Do(s.init)
+
 	s.sockets.mu.Lock()
 	if s.sockets.closed {
 		s.sockets.mu.Unlock()
@@ -289,6 +302,7 @@ func (s *Server) Close() error {
 		return nil
 	}
 	s.sockets.closed = true
+
 	var errs []error
 	for l := range s.sockets.listeners {
 		if err := l.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
@@ -297,7 +311,8 @@ func (s *Server) Close() error {
 	}
 	for c := range s.sockets.conns {
 		c.interruptRead()
-		defer time.AfterFunc(s.grace(), c.abort).Stop() // the reader may be waiting for a call instead of reading
+		// Also abort after the grace period: the reader may be waiting for a call, not reading.
+		defer time.AfterFunc(s.grace(), c.abort).Stop()
 	}
 	s.sockets.mu.Unlock()
 

@@ -49,10 +49,15 @@ type serverConn struct {
 }
 
 const (
-	maxInternedMethodNames = 512     // maximum number of method names interned per connection
-	maxUnsent              = 1 << 20 // reading from a client pauses at this many bytes of unsent responses
-	flushInline            = 64 << 10
-	httpGreeting           = "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" +
+	maxInternedMethodNames = 512 // maximum number of method names interned per connection
+
+	// maxUnsent is the size in bytes of unsent responses at which reading from a client pauses.
+	maxUnsent = 1 << 20
+	// flushInline is the size in bytes of unsent responses above which the reader writes them
+	// before it handles the next buffered call.
+	flushInline = 64 << 10
+
+	httpGreeting = "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" +
 		"This is a Hadoop RPC port; it does not speak HTTP. The status page is on the HTTP port.\n"
 )
 
@@ -64,7 +69,15 @@ type fatalError struct {
 }
 
 func newFatalError(callID int32, detail Detail, class, format string, args ...any) *fatalError {
-	return &fatalError{callID, 0, RemoteError{Class: class, Message: fmt.Sprintf(format, args...), Detail: detail, Fatal: true}}
+	return &fatalError{
+		callID: callID,
+		RemoteError: RemoteError{
+			Class:   class,
+			Message: fmt.Sprintf(format, args...),
+			Detail:  detail,
+			Fatal:   true,
+		},
+	}
 }
 
 // appendTo appends the error response in the format of the client's IPC version.
@@ -72,14 +85,17 @@ func (f *fatalError) appendTo(b []byte) []byte {
 	if f.version == 0 {
 		return appendErrorFrame(b, responseHeader{callID: f.callID}, &f.RemoteError)
 	}
-	text := func(s string) { b = append(binary.BigEndian.AppendUint32(b, uint32(len(s))), s...) }
+
+	appendString := func(s string) { b = append(binary.BigEndian.AppendUint32(b, uint32(len(s))), s...) }
 	if f.version == 2 {
-		b = append(b, 0, 0, 0, 0, 1) // IPC version 2 error header: call ID 0 and a failure flag
+		// The error header of IPC version 2 has call ID 0 and a failure flag.
+		b = append(b, 0, 0, 0, 0, 1)
 	} else {
-		b = append(b, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff) // IPC versions 3 to 8 error header: call ID -1 and status FATAL
+		// The error header of IPC versions 3 to 8 has call ID -1 and status FATAL.
+		b = append(b, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff)
 	}
-	text(f.Class)
-	text(f.Message)
+	appendString(f.Class)
+	appendString(f.Message)
 	return b
 }
 
@@ -101,8 +117,8 @@ func (c *serverConn) interruptRead() {
 
 // drainInFlightCalls lets calls finish within the grace period, and sends their responses.
 func (c *serverConn) drainInFlightCalls() {
-	late := time.AfterFunc(c.server.grace(), c.abort)
-	defer late.Stop()
+	abortTimer := time.AfterFunc(c.server.grace(), c.abort)
+	defer abortTimer.Stop()
 	c.waitForInFlightCalls(0)
 	c.out.resumeFlushing(0)
 }
@@ -126,11 +142,11 @@ const minLargeFrameRate = 64 << 10
 // slow client cannot hold shared memory forever. From the frame's start, the client has the
 // handshake timeout plus one second for every minLargeFrameRate bytes received.
 func (c *serverConn) updateLargeFrameDeadline() error {
-	have := c.in.largeFrameBytesReceived()
+	received := c.in.largeFrameBytesReceived()
 	switch {
-	case !c.ready || have == 0 && c.largeFrameStart.IsZero():
+	case !c.ready || received == 0 && c.largeFrameStart.IsZero():
 		return nil
-	case have == 0:
+	case received == 0:
 		c.largeFrameStart = time.Time{}
 		if err := c.nc.SetReadDeadline(time.Time{}); err != nil {
 			return err
@@ -139,11 +155,12 @@ func (c *serverConn) updateLargeFrameDeadline() error {
 		if c.largeFrameStart.IsZero() {
 			c.largeFrameStart = time.Now()
 		}
-		grace := c.server.handshakeTimeout() + time.Duration(have/minLargeFrameRate)*time.Second
+		grace := c.server.handshakeTimeout() + time.Duration(received/minLargeFrameRate)*time.Second
 		if err := c.nc.SetReadDeadline(c.largeFrameStart.Add(grace)); err != nil {
 			return err
 		}
 	}
+
 	// Check for shutdown again: the new read deadline may have replaced the one that Close sets.
 	if c.server.isClosing() {
 		return ErrClosed
@@ -171,6 +188,8 @@ func (c *serverConn) readPreamble() (sasl bool, err error) {
 		return false, newFatalError(callIDConnError, FatalVersionMismatch, classVersionMismatch,
 			"Server IPC version %d cannot communicate with what starts with %q", ipcVersion, head)
 	}
+
+	// The remaining bytes are the IPC version, the service class and the auth protocol.
 	for head = nil; head == nil; {
 		head = c.in.consumeBufferedBytes(3)
 		if head != nil {
@@ -180,21 +199,24 @@ func (c *serverConn) readPreamble() (sasl bool, err error) {
 			return false, err
 		}
 	}
+
 	if head[0] != ipcVersion {
-		f := newFatalError(callIDConnError, FatalVersionMismatch, classVersionMismatch,
+		fatal := newFatalError(callIDConnError, FatalVersionMismatch, classVersionMismatch,
 			"Server IPC version %d cannot communicate with client version %d", ipcVersion, head[0])
 		if head[0] >= 2 && head[0] < ipcVersion {
-			f.version = head[0] // IPC versions 2 to 8 need the error in their own format
+			fatal.version = head[0] // IPC versions 2 to 8 need the error in their own format
 		}
-		return false, f
+		return false, fatal
 	}
+
 	switch head[2] {
 	case authNone:
 		return false, nil
 	case authSASL:
 		return true, nil
 	}
-	return false, newFatalError(callIDConnError, FatalUnauthorized, classIPC, "Unknown auth protocol:%d", int8(head[2]))
+	return false, newFatalError(callIDConnError, FatalUnauthorized, classIPC,
+		"Unknown auth protocol:%d", int8(head[2]))
 }
 
 // decodeRequestHeader decodes a frame's RpcRequestHeader and returns the rest of the frame.
@@ -204,7 +226,8 @@ func (c *serverConn) decodeRequestHeader(frame []byte) (rest []byte, err error) 
 		err = c.request.decode(head)
 	}
 	if err != nil {
-		return nil, newFatalError(callIDConnError, FatalDeserializing, classRPCServer, "Error decoding RpcRequestHeaderProto: %v", err)
+		return nil, newFatalError(callIDConnError, FatalDeserializing, classRPCServer,
+			"Error decoding RpcRequestHeaderProto: %v", err)
 	}
 	return rest, nil
 }
@@ -215,18 +238,21 @@ func (c *serverConn) handleFrame(frame []byte) error {
 	if err != nil {
 		return err
 	}
-	h := &c.request
+
+	header := &c.request
 	switch {
-	case h.op != opFinalPacket:
-		return newFatalError(h.callID, FatalInvalidHeader, classRPCServer, "No known rpc op in rpcRequestHeader: %d", h.op)
-	case h.kind == -1:
-		return newFatalError(h.callID, FatalInvalidHeader, classRPCServer, "No rpc kind in rpcRequestHeader")
-	case h.callID < 0:
+	case header.op != opFinalPacket:
+		return newFatalError(header.callID, FatalInvalidHeader, classRPCServer,
+			"No known rpc op in rpcRequestHeader: %d", header.op)
+	case header.kind == -1:
+		return newFatalError(header.callID, FatalInvalidHeader, classRPCServer, "No rpc kind in rpcRequestHeader")
+	case header.callID < 0:
 		return c.handleControlFrame(body)
 	case !c.ready:
-		return newFatalError(h.callID, FatalInvalidHeader, classRPCServer, "Connection context not established")
-	case h.kind != kindProtobuf:
-		return newFatalError(h.callID, FatalInvalidHeader, classRPCServer, "Unknown rpc kind in rpc header: %d", h.kind)
+		return newFatalError(header.callID, FatalInvalidHeader, classRPCServer, "Connection context not established")
+	case header.kind != kindProtobuf:
+		return newFatalError(header.callID, FatalInvalidHeader, classRPCServer,
+			"Unknown rpc kind in rpc header: %d", header.kind)
 	}
 	return c.dispatchCall(body)
 }
@@ -241,30 +267,37 @@ func (c *serverConn) handleControlFrame(body []byte) error {
 	case callIDSASL:
 		return newFatalError(callIDSASL, FatalInvalidHeader, classRPCServer, "SASL protocol not requested by client")
 	}
-	return newFatalError(c.request.callID, FatalInvalidHeader, classRPCServer, "Unknown out of band call #%d", c.request.callID)
+	return newFatalError(c.request.callID, FatalInvalidHeader, classRPCServer,
+		"Unknown out of band call #%d", c.request.callID)
 }
 
+// handleConnContext handles the frame that ends the handshake. It identifies and admits the client,
+// after which the connection accepts calls.
 func (c *serverConn) handleConnContext(body []byte) error {
 	if c.ready {
-		return newFatalError(callIDConnContext, FatalInvalidHeader, classRPCServer, "Connection context already processed")
+		return newFatalError(callIDConnContext, FatalInvalidHeader, classRPCServer,
+			"Connection context already processed")
 	}
+
 	msg, _, err := cutDelimitedMessage(body)
 	if err != nil {
 		return newFatalError(callIDConnContext, FatalDeserializing, classRPCServer, "undecodable connection context")
 	}
-	who, err := decodeConnContext(msg)
+	connCtx, err := decodeConnContext(msg)
 	if err != nil {
 		return newFatalError(callIDConnContext, FatalDeserializing, classRPCServer, "undecodable connection context")
 	}
-	if err := c.setEffectiveUser(who); err != nil {
+
+	if err := c.setEffectiveUser(connCtx); err != nil {
 		return err
 	}
-	if err := c.authorizeProtocol(callIDConnContext, who.protocol); err != nil {
+	if err := c.authorizeProtocol(callIDConnContext, connCtx.protocol); err != nil {
 		return err
 	}
-	if err := c.enforceConnLimit(who.protocol); err != nil {
+	if err := c.enforceConnLimit(connCtx.protocol); err != nil {
 		return err
 	}
+
 	c.accounts.join(&c.server.scheduler, c.caller.User)
 	c.out.mu.Lock()
 	c.out.budget = membudget.Share{Budget: c.server.Budget, User: c.caller.User}
@@ -272,7 +305,9 @@ func (c *serverConn) handleConnContext(body []byte) error {
 	c.ready = true
 	c.updateFrameLimit()
 	c.server.stats.admitted.Add(1)
-	if err := c.nc.SetReadDeadline(time.Time{}); err != nil { // the handshake is complete, so clear its timeout
+
+	// The handshake is complete, so clear its timeout.
+	if err := c.nc.SetReadDeadline(time.Time{}); err != nil {
 		return err
 	}
 	// Check for shutdown again: the deadline just cleared may have been set by Close to stop reads.
@@ -299,11 +334,14 @@ func (c *serverConn) dispatchCall(body []byte) error {
 	if err != nil {
 		return newFatalError(c.request.callID, FatalDeserializing, classRPCServer, "undecodable call header")
 	}
-	if body, _, err = cutDelimitedMessage(body); err != nil {
+	body, _, err = cutDelimitedMessage(body)
+	if err != nil {
 		return newFatalError(c.request.callID, FatalDeserializing, classRPCServer, "call without request")
 	}
-	other := c.last == nil || c.last.name != string(c.call.protocol)
-	if other {
+
+	// Authorization may block, so the reader first gives up its processor turn.
+	protocolChanged := c.last == nil || c.last.name != string(c.call.protocol)
+	if protocolChanged {
 		c.endTurn()
 		if err := c.authorizeCall(); err != nil {
 			return err
@@ -312,35 +350,49 @@ func (c *serverConn) dispatchCall(body []byte) error {
 			return c.in.newOversizedFrameError(int64(len(body)))
 		}
 	}
+
+	// With too many calls in flight, send the queued responses and wait for a call to finish.
 	if c.inflight.Add(1) > c.server.maxInFlight() {
 		c.endTurn()
 		c.out.resumeFlushing(0)
 		c.waitForInFlightCalls(c.server.maxInFlight())
 		c.out.pauseFlushing()
 	}
+
 	call := c.newCall(body)
-	if other {
-		e, ok := c.server.protocols[string(c.call.protocol)]
+	if protocolChanged {
+		entry, ok := c.server.protocols[string(c.call.protocol)]
 		if !ok {
 			call.Protocol = string(c.call.protocol)
-			call.FailWithRemoteError(&RemoteError{Class: classNoSuchProtocol, Message: "Unknown protocol: " + call.Protocol, Detail: ErrorNoSuchProtocol})
+			call.FailWithRemoteError(&RemoteError{
+				Class:   classNoSuchProtocol,
+				Message: "Unknown protocol: " + call.Protocol,
+				Detail:  ErrorNoSuchProtocol,
+			})
 			call.dropReference()
 			return nil
 		}
-		c.entry = e
+		c.entry = entry
 		c.last = &c.entry
 	}
+
 	call.Protocol = c.last.name
 	if c.call.version != c.last.version {
-		call.FailWithRemoteError(&RemoteError{Class: classVersionMismatch, Detail: ErrorVersionMismatch, Message: fmt.Sprintf(
-			"Protocol %s version mismatch. (client = %d, server = %d)", call.Protocol, c.call.version, c.last.version)})
+		call.FailWithRemoteError(&RemoteError{
+			Class: classVersionMismatch,
+			Message: fmt.Sprintf("Protocol %s version mismatch. (client = %d, server = %d)",
+				call.Protocol, c.call.version, c.last.version),
+			Detail: ErrorVersionMismatch,
+		})
 		call.dropReference()
 		return nil
 	}
+
 	c.beginTurn()
 	if !c.runHandler(call) {
 		return errReaderReplaced
 	}
+
 	if c.out.pendingBytes() > flushInline {
 		c.endTurn()
 		c.out.resumeFlushing(maxUnsent)
@@ -357,10 +409,13 @@ func (c *serverConn) newCall(body []byte) *Call {
 	call.id, call.seen = c.request.callID, c.request.state
 	call.Retry = c.request.retry
 	call.Body, call.hasPriority = body, c.in.hasPriority
+
+	// A call that overlaps with another shows that the client is not sequential.
 	call.inline.more = c.in.hasCompleteFrame()
 	if call.inline.more || c.inflight.Load() > 1 {
 		c.loneCalls.Store(0)
 	}
+
 	call.Method = c.internMethodName(c.call.method)
 	call.Caller = c.caller
 	call.clientID = append(call.clientID[:0], c.request.clientID...)
@@ -373,6 +428,7 @@ func (c *serverConn) newCall(body []byte) *Call {
 		call.Caller.Context = string(c.request.context)
 		c.server.applyRouterForwardedIdentity(&call.Caller)
 	}
+
 	if c.server.Observe != nil {
 		call.start = time.Now()
 	}
@@ -384,6 +440,7 @@ func (c *serverConn) internMethodName(b []byte) string {
 	if s, ok := c.names[string(b)]; ok {
 		return s
 	}
+
 	s := string(bytes.Clone(b))
 	if len(c.names) < maxInternedMethodNames && len(s) < 256 {
 		c.names[s] = s

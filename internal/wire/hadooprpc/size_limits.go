@@ -13,11 +13,11 @@ import (
 const (
 	// maxHeaderSize limits a frame's headers, parts of which are echoed, logged and audited.
 	maxHeaderSize = 64 << 10
-	// maxUnbudgeted is the size up to which a decoded request is not charged to the memory budget, so
-	// that ordinary calls succeed even if the budget is exhausted.
+	// maxUnbudgeted is the size up to which a decoded request is not charged to the memory budget,
+	// so that ordinary calls succeed even if the budget is exhausted.
 	maxUnbudgeted = 128 << 10
-	// maxUnbudgetedResponse is the same for a response. It is smaller, because a client that does not
-	// read can leave one for each of its calls in flight.
+	// maxUnbudgetedResponse is the same for a response. It is smaller, because a client that does
+	// not read can leave one response for each of its calls in flight.
 	maxUnbudgetedResponse = 8 << 10
 	// maxErrorLength limits an error message, which may quote the request.
 	maxErrorLength = 64 << 10
@@ -73,11 +73,14 @@ func (c *Call) AdmitRequest(m any, size int) error {
 	if size <= maxUnbudgeted {
 		return nil
 	}
+
+	// Only a block report on a priority connection is exempt from the size limits.
 	if _, ok := m.(msgsize.Report); !ok || !c.hasPriority {
 		if err := msgsize.Check(len(c.Body), size, msgsize.MaxDecoded); err != nil {
 			return dfs.Errorf(dfs.IllegalArgument, "%s: %v.", c.Method, err)
 		}
 	}
+
 	if c.chargeMemoryBudget(c.conn.server.Budget, size) != nil {
 		return dfs.Errorf(dfs.Retriable, "%s", c.describeExhaustedBudget("request", size))
 	}
@@ -118,9 +121,14 @@ func (c *Call) admitResponse(size int) (charged int, ok bool) {
 	if size <= maxUnbudgetedResponse || c.conn.out.pendingBytes()+size <= maxUnsent {
 		return 0, true
 	}
+
 	if size > dfs.MaxRPCFrame { // Hadoop's clients would not accept it either
-		c.FailWithRemoteError(&RemoteError{Class: classIOException, Detail: ErrorSerializingResponse,
-			Message: fmt.Sprintf("The response of %s would have %d bytes, but the limit is %d. Ask for less at a time.", c.Method, size, dfs.MaxRPCFrame)})
+		c.FailWithRemoteError(&RemoteError{
+			Class: classIOException,
+			Message: fmt.Sprintf("The response of %s would have %d bytes, but the limit is %d. "+
+				"Ask for less at a time.", c.Method, size, dfs.MaxRPCFrame),
+			Detail: ErrorSerializingResponse,
+		})
 		return 0, false
 	}
 	if c.chargeMemoryBudget(c.conn.out.budget, size) != nil {

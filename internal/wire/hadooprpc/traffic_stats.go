@@ -28,28 +28,40 @@ type Traffic struct {
 
 // Traffic returns the statistics of all connections.
 func (s *Server) Traffic() Traffic {
-	b := &s.stats
-	t := Traffic{Received: b.in.Load(), Sent: b.out.Load(), Admitted: b.admitted.Load(), Denied: b.denied.Load(), Busy: b.busy.Load()}
-	t.AuthSuccesses = b.authSuccesses.Load()
-	t.AuthFailures = b.authFailures.Load()
-	t.Unwrapped = b.unwrapped.Load()
+	traffic := Traffic{
+		Received:      s.stats.in.Load(),
+		Sent:          s.stats.out.Load(),
+		Admitted:      s.stats.admitted.Load(),
+		Denied:        s.stats.denied.Load(),
+		Busy:          s.stats.busy.Load(),
+		AuthSuccesses: s.stats.authSuccesses.Load(),
+		AuthFailures:  s.stats.authFailures.Load(),
+		Unwrapped:     s.stats.unwrapped.Load(),
+	}
+
 	s.once.Do(s.init)
 	for _, q := range []*fairqueue.Queue{s.scheduler.processors, s.scheduler.workers} {
 		waiters, waited := q.Stats()
-		t.Queued += waiters
-		t.QueueTime += waited
+		traffic.Queued += waiters
+		traffic.QueueTime += waited
 	}
+
 	s.sockets.mu.Lock()
 	defer s.sockets.mu.Unlock()
-	t.Conns = len(s.sockets.conns)
+	traffic.Conns = len(s.sockets.conns)
 	for c := range s.sockets.conns {
-		t.Waiting += int(c.inflight.Load())
+		traffic.Waiting += int(c.inflight.Load())
 	}
-	return t
+	return traffic
 }
 
 // trafficCounters counts a server's bytes transferred, and its accepted and rejected connections.
-type trafficCounters struct{ in, out, admitted, denied, busy, authSuccesses, authFailures, unwrapped atomic.Int64 }
+type trafficCounters struct {
+	in, out                     atomic.Int64
+	admitted, denied, busy      atomic.Int64
+	authSuccesses, authFailures atomic.Int64
+	unwrapped                   atomic.Int64
+}
 
 // countingConn counts the bytes read from and written to a connection.
 type countingConn struct {

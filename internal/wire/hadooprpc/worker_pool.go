@@ -30,31 +30,35 @@ const maxIdleWorkers = 256
 // submit passes t to an idle worker, or to a new one.
 func (p *workerPool) submit(t task) {
 	p.mu.Lock()
-	if k := len(p.idle); k > 0 {
-		w := p.idle[k-1]
-		p.idle = p.idle[:k-1]
+	if n := len(p.idle); n > 0 {
+		w := p.idle[n-1]
+		p.idle = p.idle[:n-1]
 		p.mu.Unlock()
 		w.work <- t
 		return
 	}
 	p.wg.Add(1)
 	p.mu.Unlock()
+
 	w := &worker{work: make(chan task, 1)}
 	w.work <- t
 	go p.runWorker(w)
-	// Let the worker start now. After a burst, thousands would be runnable at once, and the Go runtime
-	// would put other users' calls behind them.
+
+	// Let the worker start now. After a burst, thousands of workers would be runnable together, and
+	// the Go runtime would put other users' calls behind them.
 	runtime.Gosched()
 }
 
 func (p *workerPool) runWorker(w *worker) {
 	defer p.wg.Done()
 	growGoroutineStack()
+
 	for t := range w.work {
 		if !t.needsTurn || t.call.turn.Acquire() == nil {
 			t.run()
 		}
 		t.call.releaseAfterHandler(false)
+
 		p.mu.Lock()
 		isNeeded := !p.closed && len(p.idle) < maxIdleWorkers
 		if isNeeded {
