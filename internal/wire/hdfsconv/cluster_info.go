@@ -13,9 +13,13 @@ func StoragePolicyFromProto(p *hdfspb.BlockStoragePolicy) dfs.Policy {
 		}
 		return out
 	}
+
 	return dfs.Policy{
-		ID: uint8(p.GetPolicyId()), Name: p.GetName(), Creation: storageTypes(p.CreationPolicy),
-		CreationFallback: storageTypes(p.CreationFallbackPolicy), ReplicationFallback: storageTypes(p.ReplicationFallbackPolicy),
+		ID:                  uint8(p.GetPolicyId()),
+		Name:                p.GetName(),
+		Creation:            storageTypes(p.CreationPolicy),
+		CreationFallback:    storageTypes(p.CreationFallbackPolicy),
+		ReplicationFallback: storageTypes(p.ReplicationFallbackPolicy),
 	}
 }
 
@@ -28,7 +32,12 @@ func StoragePolicyToProto(p *dfs.Policy) *hdfspb.BlockStoragePolicy {
 		}
 		return out
 	}
-	out := &hdfspb.BlockStoragePolicy{PolicyId: new(uint32(p.ID)), Name: new(p.Name), CreationPolicy: storageTypes(p.Creation)}
+
+	out := &hdfspb.BlockStoragePolicy{
+		PolicyId:       new(uint32(p.ID)),
+		Name:           new(p.Name),
+		CreationPolicy: storageTypes(p.Creation),
+	}
 	if len(p.CreationFallback) > 0 {
 		out.CreationFallbackPolicy = storageTypes(p.CreationFallback)
 	}
@@ -46,7 +55,9 @@ const (
 )
 
 // NamespaceInfoToProto returns the cluster description that versionRequest sends.
-func NamespaceInfoToProto(c dfs.ClusterInfo, softwareVersion string, haState dfs.HAState) *hdfspb.NamespaceInfo {
+func NamespaceInfoToProto(
+	cluster dfs.ClusterInfo, softwareVersion string, haState dfs.HAState,
+) *hdfspb.NamespaceInfo {
 	state := hdfspb.NamespaceInfo_ACTIVE
 	switch haState {
 	case dfs.HAStandby:
@@ -54,12 +65,16 @@ func NamespaceInfoToProto(c dfs.ClusterInfo, softwareVersion string, haState dfs
 	case dfs.HAObserver:
 		state = hdfspb.NamespaceInfo_OBSERVER
 	}
+
 	return &hdfspb.NamespaceInfo{
 		BuildVersion: &softwareVersion,
 		Unused:       new(uint32(0)),
-		BlockPoolID:  &c.PoolID,
+		BlockPoolID:  &cluster.PoolID,
 		StorageInfo: &hdfspb.StorageInfo{
-			LayoutVersion: new(layoutVersion), NamespceID: &c.NamespaceID, ClusterID: &c.ClusterID, CTime: new(uint64(c.CTime)),
+			LayoutVersion: new(layoutVersion),
+			NamespceID:    &cluster.NamespaceID,
+			ClusterID:     &cluster.ClusterID,
+			CTime:         new(uint64(cluster.CTime)),
 		},
 		SoftwareVersion: &softwareVersion,
 		Capabilities:    new(uint64(capabilities)),

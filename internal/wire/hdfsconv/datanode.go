@@ -12,7 +12,7 @@ import (
 const maxIDFieldLength = 255
 
 // clipIDField bounds a field of a DataNode ID, which a client may have made up, and which servers
-// log and report. What is too long names no DataNode, whether it is clipped or not.
+// log and report. A value that is too long names no DataNode, whether it is clipped or not.
 func clipIDField(s string) string {
 	if len(s) <= maxIDFieldLength {
 		return s
@@ -23,16 +23,26 @@ func clipIDField(s string) string {
 // DatanodeIDFromProto converts a DataNode's identity and addresses.
 func DatanodeIDFromProto(p *hdfspb.DatanodeID) dfs.DataNodeID {
 	return dfs.DataNodeID{
-		UUID: clipIDField(p.GetDatanodeUuid()), IP: clipIDField(p.GetIpAddr()), Host: clipIDField(p.GetHostName()),
-		XferPort: uint16(p.GetXferPort()), InfoPort: uint16(p.GetInfoPort()), SecurePort: uint16(p.GetInfoSecurePort()), IPCPort: uint16(p.GetIpcPort()),
+		UUID:       clipIDField(p.GetDatanodeUuid()),
+		IP:         clipIDField(p.GetIpAddr()),
+		Host:       clipIDField(p.GetHostName()),
+		XferPort:   uint16(p.GetXferPort()),
+		InfoPort:   uint16(p.GetInfoPort()),
+		SecurePort: uint16(p.GetInfoSecurePort()),
+		IPCPort:    uint16(p.GetIpcPort()),
 	}
 }
 
 // DatanodeIDToProto converts a DataNode's identity and addresses to a message.
 func DatanodeIDToProto(d *dfs.DataNodeID) *hdfspb.DatanodeID {
 	return &hdfspb.DatanodeID{
-		DatanodeUuid: new(d.UUID), IpAddr: new(d.IP), HostName: new(d.Host), XferPort: new(uint32(d.XferPort)),
-		InfoPort: new(uint32(d.InfoPort)), InfoSecurePort: new(uint32(d.SecurePort)), IpcPort: new(uint32(d.IPCPort)),
+		DatanodeUuid:   new(d.UUID),
+		IpAddr:         new(d.IP),
+		HostName:       new(d.Host),
+		XferPort:       new(uint32(d.XferPort)),
+		InfoPort:       new(uint32(d.InfoPort)),
+		InfoSecurePort: new(uint32(d.SecurePort)),
+		IpcPort:        new(uint32(d.IPCPort)),
 	}
 }
 
@@ -93,23 +103,27 @@ func DatanodeInfosToProto(list []*dfs.DataNodeInfo) []*hdfspb.DatanodeInfo {
 
 // TargetsFromProto merges parallel lists of DataNodes, storage types and storage IDs. The types and
 // IDs may be missing, because old peers do not send them.
-func TargetsFromProto(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) []protocol.Target {
-	var out []protocol.Target
-	for i, n := range nodes {
-		t := protocol.Target{Node: DatanodeIDFromProto(n.GetId())}
+func TargetsFromProto(
+	nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string,
+) []protocol.Target {
+	var targets []protocol.Target
+	for i, node := range nodes {
+		target := protocol.Target{Node: DatanodeIDFromProto(node.GetId())}
 		if i < len(types) {
-			t.Type = dfs.StorageType(types[i])
+			target.Type = dfs.StorageType(types[i])
 		}
 		if i < len(storageIDs) {
-			t.Storage = storageIDs[i]
+			target.Storage = storageIDs[i]
 		}
-		out = append(out, t)
+		targets = append(targets, target)
 	}
-	return out
+	return targets
 }
 
 // TargetsToProto splits targets into parallel lists of DataNodes, storage types and storage IDs.
-func TargetsToProto(targets []protocol.Target) (nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) {
+func TargetsToProto(
+	targets []protocol.Target,
+) (nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) {
 	for i := range targets {
 		t := &targets[i]
 		nodes = append(nodes, DatanodeInfoToProto(&t.Node, ""))
@@ -131,9 +145,15 @@ func StorageReportFromProto(p *hdfspb.StorageReport) dfs.StorageReport {
 	if p.Storage != nil {
 		uuid = p.Storage.GetStorageUuid()
 	}
+
 	return dfs.StorageReport{
-		UUID: uuid, Type: dfs.StorageType(p.GetStorage().GetStorageType()), Failed: p.GetFailed(),
-		Capacity: int64(p.GetCapacity()), Used: int64(p.GetDfsUsed()), Remaining: int64(p.GetRemaining()),
-		PoolUsed: int64(p.GetBlockPoolUsed()), NonDFS: int64(p.GetNonDfsUsed()),
+		UUID:      uuid,
+		Type:      dfs.StorageType(p.GetStorage().GetStorageType()),
+		Failed:    p.GetFailed(),
+		Capacity:  int64(p.GetCapacity()),
+		Used:      int64(p.GetDfsUsed()),
+		Remaining: int64(p.GetRemaining()),
+		PoolUsed:  int64(p.GetBlockPoolUsed()),
+		NonDFS:    int64(p.GetNonDfsUsed()),
 	}
 }

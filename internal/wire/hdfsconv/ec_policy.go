@@ -13,12 +13,20 @@ func ECPolicyFromProto(p *hdfspb.ErasureCodingPolicy) *dfs.ECPolicy {
 	if p == nil {
 		return nil
 	}
-	id, s := uint8(p.GetId()), p.GetSchema()
-	if known := dfs.SystemECPolicy(id); known != nil && uint32(id) == p.GetId() && s == nil {
+
+	id, schema := uint8(p.GetId()), p.GetSchema()
+	if known := dfs.SystemECPolicy(id); known != nil && uint32(id) == p.GetId() && schema == nil {
 		return known
 	}
-	policy := &dfs.ECPolicy{ID: id, Name: p.GetName(), Codec: s.GetCodecName(), Data: int(s.GetDataUnits()), Parity: int(s.GetParityUnits()),
-		CellSize: int(p.GetCellSize())}
+
+	policy := &dfs.ECPolicy{
+		ID:       id,
+		Name:     p.GetName(),
+		Codec:    schema.GetCodecName(),
+		Data:     int(schema.GetDataUnits()),
+		Parity:   int(schema.GetParityUnits()),
+		CellSize: int(p.GetCellSize()),
+	}
 	if policy.Name == "" {
 		policy.Name = strconv.Itoa(int(p.GetId()))
 	}
@@ -34,13 +42,19 @@ func ECPolicyToProto(p *dfs.ECPolicy) *hdfspb.ErasureCodingPolicy {
 	if p == nil {
 		return nil
 	}
+
 	m := &hdfspb.ErasureCodingPolicy{Id: new(uint32(p.ID))}
 	if p.State != 0 {
 		m.State = new(hdfspb.ErasureCodingPolicy_State(p.State))
 	} else if dfs.SystemECPolicy(p.ID) != nil {
 		return m
 	}
+
 	m.Name, m.CellSize = new(p.Name), new(uint32(p.CellSize))
-	m.Schema = &hdfspb.ECSchema{CodecName: new(p.Codec), DataUnits: new(uint32(p.Data)), ParityUnits: new(uint32(p.Parity))}
+	m.Schema = &hdfspb.ECSchema{
+		CodecName:   new(p.Codec),
+		DataUnits:   new(uint32(p.Data)),
+		ParityUnits: new(uint32(p.Parity)),
+	}
 	return m
 }

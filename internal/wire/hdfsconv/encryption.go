@@ -11,8 +11,14 @@ func FileEncryptionFromProto(p *hdfspb.FileEncryptionInfo) *dfs.FileEncryption {
 	if p == nil {
 		return nil
 	}
-	return &dfs.FileEncryption{Suite: p.GetSuite(), Protocol: p.GetCryptoProtocolVersion(), Wrapped: p.Key, IV: p.Iv,
-		Key: p.GetKeyName(), KeyVersion: p.GetEzKeyVersionName()}
+	return &dfs.FileEncryption{
+		Suite:      p.GetSuite(),
+		Protocol:   p.GetCryptoProtocolVersion(),
+		Wrapped:    p.Key,
+		IV:         p.Iv,
+		Key:        p.GetKeyName(),
+		KeyVersion: p.GetEzKeyVersionName(),
+	}
 }
 
 // FileEncryptionToProto converts a file's encryption information to a message.
@@ -29,12 +35,24 @@ func FileEncryptionToProto(e *dfs.FileEncryption) *hdfspb.FileEncryptionInfo {
 
 // EncryptionZoneFromProto converts an encryption zone.
 func EncryptionZoneFromProto(p *hdfspb.EncryptionZone) dfs.EncryptionZone {
-	return dfs.EncryptionZone{ID: dfs.InodeID(p.GetId()), Path: p.GetPath(), Suite: p.GetSuite(), Protocol: p.GetCryptoProtocolVersion(), Key: p.GetKeyName()}
+	return dfs.EncryptionZone{
+		ID:       dfs.InodeID(p.GetId()),
+		Path:     p.GetPath(),
+		Suite:    p.GetSuite(),
+		Protocol: p.GetCryptoProtocolVersion(),
+		Key:      p.GetKeyName(),
+	}
 }
 
 // EncryptionZoneToProto converts an encryption zone to a message.
 func EncryptionZoneToProto(z dfs.EncryptionZone) *hdfspb.EncryptionZone {
-	return &hdfspb.EncryptionZone{Id: new(int64(z.ID)), Path: &z.Path, Suite: &z.Suite, CryptoProtocolVersion: &z.Protocol, KeyName: &z.Key}
+	return &hdfspb.EncryptionZone{
+		Id:                    new(int64(z.ID)),
+		Path:                  &z.Path,
+		Suite:                 &z.Suite,
+		CryptoProtocolVersion: &z.Protocol,
+		KeyName:               &z.Key,
+	}
 }
 
 // The actions of the reencryptEncryptionZone RPC.
@@ -67,8 +85,17 @@ func ReencryptionStatusFromProto(p *hdfspb.ZoneReencryptionStatus) dfs.Reencrypt
 
 // ReencryptionStatusToProto converts the status of a re-encryption to a message.
 func ReencryptionStatusToProto(r dfs.Reencryption) *hdfspb.ZoneReencryptionStatus {
-	p := &hdfspb.ZoneReencryptionStatus{Id: new(int64(r.Zone)), Path: &r.Path, State: new(reencryptSubmitted), EzKeyVersionName: &r.KeyVersion,
-		SubmissionTime: &r.Submitted, Canceled: &r.Canceled, NumReencrypted: &r.Files, NumFailures: &r.Failures}
+	p := &hdfspb.ZoneReencryptionStatus{
+		Id:               new(int64(r.Zone)),
+		Path:             &r.Path,
+		State:            new(reencryptSubmitted),
+		EzKeyVersionName: &r.KeyVersion,
+		SubmissionTime:   &r.Submitted,
+		Canceled:         &r.Canceled,
+		NumReencrypted:   &r.Files,
+		NumFailures:      &r.Failures,
+	}
+
 	switch {
 	case r.Completed != 0:
 		*p.State, p.CompletionTime = reencryptCompleted, &r.Completed

@@ -7,7 +7,7 @@ import (
 
 // FileStatusFromProto converts an HdfsFileStatus message.
 func FileStatusFromProto(p *hdfspb.HdfsFileStatus) *dfs.FileStatus {
-	st := &dfs.FileStatus{
+	status := &dfs.FileStatus{
 		Type:          dfs.FileType(p.GetFileType()),
 		ID:            dfs.InodeID(p.GetFileId()),
 		Name:          string(p.GetPath()),
@@ -27,9 +27,9 @@ func FileStatusFromProto(p *hdfspb.HdfsFileStatus) *dfs.FileStatus {
 		Encryption:    FileEncryptionFromProto(p.FileEncryptionInfo),
 	}
 	if p.FileEncryptionInfo != nil {
-		st.Flags |= dfs.FlagEncrypted
+		status.Flags |= dfs.FlagEncrypted
 	}
-	return st
+	return status
 }
 
 // ModeFromProto converts a permission, dropping the file type bits that some clients send.
@@ -44,12 +44,20 @@ func ModeToProto(m dfs.Mode) *hdfspb.FsPermission {
 // of range.
 func ACLFromProto(list []*hdfspb.AclEntry) ([]dfs.ACLEntry, error) {
 	out := make([]dfs.ACLEntry, len(list))
-	for i, e := range list {
-		if uint32(e.GetType()) > uint32(dfs.ACLOther) || uint32(e.GetScope()) > uint32(dfs.ACLDefault) || e.GetPermissions() > 7 {
-			return nil, dfs.Errorf(dfs.IllegalArgument, "ACL entry %d has a type, scope or permission out of range", i)
+	for i, entry := range list {
+		isOutOfRange := uint32(entry.GetType()) > uint32(dfs.ACLOther) ||
+			uint32(entry.GetScope()) > uint32(dfs.ACLDefault) ||
+			entry.GetPermissions() > 7
+		if isOutOfRange {
+			return nil, dfs.Errorf(dfs.IllegalArgument,
+				"ACL entry %d has a type, scope or permission out of range", i)
 		}
+
 		out[i] = dfs.ACLEntry{
-			Type: dfs.ACLType(e.GetType()), Scope: dfs.ACLScope(e.GetScope()), Perm: dfs.Access(e.GetPermissions()), Name: e.GetName(),
+			Type:  dfs.ACLType(entry.GetType()),
+			Scope: dfs.ACLScope(entry.GetScope()),
+			Perm:  dfs.Access(entry.GetPermissions()),
+			Name:  entry.GetName(),
 		}
 	}
 	return out, nil
@@ -58,12 +66,14 @@ func ACLFromProto(list []*hdfspb.AclEntry) ([]dfs.ACLEntry, error) {
 // ACLToProto converts ACL entries. An empty name is omitted, because Hadoop treats "" as a name.
 func ACLToProto(acl []dfs.ACLEntry) []*hdfspb.AclEntry {
 	out := make([]*hdfspb.AclEntry, len(acl))
-	for i, e := range acl {
+	for i, entry := range acl {
 		out[i] = &hdfspb.AclEntry{
-			Type: new(hdfspb.AclEntry_Type(e.Type)), Scope: new(hdfspb.AclEntry_Scope(e.Scope)), Permissions: new(uint32(e.Perm)),
+			Type:        new(hdfspb.AclEntry_Type(entry.Type)),
+			Scope:       new(hdfspb.AclEntry_Scope(entry.Scope)),
+			Permissions: new(uint32(entry.Perm)),
 		}
-		if e.Name != "" {
-			out[i].Name = new(e.Name)
+		if entry.Name != "" {
+			out[i].Name = new(entry.Name)
 		}
 	}
 	return out
@@ -72,7 +82,8 @@ func ACLToProto(acl []dfs.ACLEntry) []*hdfspb.AclEntry {
 // XAttrFromProto converts an extended attribute. It rejects an empty name or an unknown namespace.
 func XAttrFromProto(p *hdfspb.XAttr) (dfs.XAttr, error) {
 	if p == nil || p.GetName() == "" || uint32(p.GetNamespace()) > uint32(dfs.XAttrRaw) {
-		return dfs.XAttr{}, dfs.Errorf(dfs.IllegalArgument, "an extended attribute has no name, or an unknown namespace")
+		return dfs.XAttr{}, dfs.Errorf(dfs.IllegalArgument,
+			"an extended attribute has no name, or an unknown namespace")
 	}
 	return dfs.XAttr{Space: dfs.XAttrNamespace(p.GetNamespace()), Name: p.GetName(), Value: p.Value}, nil
 }

@@ -28,6 +28,7 @@ type ListingResponse struct {
 func (r *ListingResponse) UnmarshalVT(b []byte) error {
 	before := len(r.Entries)
 	r.Exists, r.Remaining = false, 0
+
 	err := forEachField(b, func(num protowire.Number, _ uint64, listing []byte) error {
 		if num != 1 {
 			return nil
@@ -46,23 +47,26 @@ const maxReservedEntries = 1 << 16
 
 // appendListing decodes a DirectoryListing.
 func (r *ListingResponse) appendListing(b []byte) error {
+	// Count the entries first, so that memory is reserved for all of them together.
 	count := 0
-	err := forEachField(b, func(num protowire.Number, v uint64, _ []byte) error {
+	err := forEachField(b, func(num protowire.Number, value uint64, _ []byte) error {
 		switch num {
 		case 1:
 			count++
 		case 2:
-			r.Remaining = int(uint32(v))
+			r.Remaining = int(uint32(value))
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	if len(r.Entries) > 0 { // the caller is collecting all pages
 		count += r.Remaining
 	}
 	r.Entries = slices.Grow(r.Entries, int(min(uint(count), maxReservedEntries)))
+
 	return forEachField(b, func(num protowire.Number, _ uint64, entry []byte) error {
 		if num != 1 {
 			return nil
@@ -75,18 +79,22 @@ func (r *ListingResponse) appendListing(b []byte) error {
 func (r *ListingResponse) appendEntry(b []byte) error {
 	i := len(r.Entries)
 	r.Entries = append(r.Entries, dfs.FileStatus{Children: -1})
-	st := &r.Entries[i]
+	status := &r.Entries[i]
+
+	// Neighboring entries usually have the same owner and group, and can share those strings.
 	if i > 0 {
-		st.Owner, st.Group = r.Entries[i-1].Owner, r.Entries[i-1].Group
+		status.Owner, status.Group = r.Entries[i-1].Owner, r.Entries[i-1].Group
 	}
-	if decodeCommonStatus(st, b) {
+	if decodeCommonStatus(status, b) {
 		return nil
 	}
+
+	// Leave an unusual or malformed entry to the generated decoder.
 	var p hdfspb.HdfsFileStatus
 	if err := p.UnmarshalVT(b); err != nil {
 		return err
 	}
-	*st = *FileStatusFromProto(&p)
+	*status = *FileStatusFromProto(&p)
 	if p.Locations != nil {
 		if r.Blocks == nil {
 			r.Blocks = map[int]*dfs.LocatedBlocks{}
@@ -96,47 +104,47 @@ func (r *ListingResponse) appendEntry(b []byte) error {
 	return nil
 }
 
-// decodeCommonStatus decodes an HdfsFileStatus, keeping the owner and group strings of st if they
-// match. It returns false if the message is malformed or has a field that it does not handle.
-func decodeCommonStatus(st *dfs.FileStatus, b []byte) bool {
+// decodeCommonStatus decodes an HdfsFileStatus, keeping the owner and group strings of status if
+// they match. It returns false if the message is malformed or has a field that it does not handle.
+func decodeCommonStatus(status *dfs.FileStatus, b []byte) bool {
 	const required = 0b1_1111_1110 // fields 1 to 8
 	seen := 0
-	err := forEachField(b, func(num protowire.Number, v uint64, data []byte) error {
+	err := forEachField(b, func(num protowire.Number, value uint64, data []byte) error {
 		seen |= 1 << num
 		switch num {
 		case 1:
-			st.Type = dfs.FileType(v)
+			status.Type = dfs.FileType(value)
 		case 2:
-			st.Name = string(data)
+			status.Name = string(data)
 		case 3:
-			st.Length = int64(v)
+			status.Length = int64(value)
 		case 4:
-			return forEachField(data, func(num protowire.Number, v uint64, _ []byte) error {
+			return forEachField(data, func(num protowire.Number, value uint64, _ []byte) error {
 				if num == 1 {
-					st.Mode = dfs.Mode(v) & dfs.ModeMask
+					status.Mode = dfs.Mode(value) & dfs.ModeMask
 				}
 				return nil
 			})
 		case 5:
-			st.Owner = reuseString(st.Owner, data)
+			status.Owner = reuseString(status.Owner, data)
 		case 6:
-			st.Group = reuseString(st.Group, data)
+			status.Group = reuseString(status.Group, data)
 		case 7:
-			st.ModTime = int64(v)
+			status.ModTime = int64(value)
 		case 8:
-			st.AccessTime = int64(v)
+			status.AccessTime = int64(value)
 		case 10:
-			st.Replication = uint16(v)
+			status.Replication = uint16(value)
 		case 11:
-			st.BlockSize = int64(v)
+			status.BlockSize = int64(value)
 		case 13:
-			st.ID = dfs.InodeID(v)
+			status.ID = dfs.InodeID(value)
 		case 14:
-			st.Children = int(int32(v))
+			status.Children = int(int32(value))
 		case 16:
-			st.StoragePolicy = uint8(v)
+			status.StoragePolicy = uint8(value)
 		case 18:
-			st.Flags = uint32(v)
+			status.Flags = uint32(value)
 		default:
 			return errors.ErrUnsupported
 		}
@@ -152,20 +160,21 @@ func reuseString(s string, b []byte) string {
 	return string(b)
 }
 
-// forEachField calls fn with each field of a protobuf message: with v for a varint, and with data
-// for a length-delimited field. It stops at the first error.
-func forEachField(b []byte, fn func(num protowire.Number, v uint64, data []byte) error) error {
+// forEachField calls fn with each field of a protobuf message: with value for a varint, and with
+// data for a length-delimited field. It stops at the first error.
+func forEachField(b []byte, fn func(num protowire.Number, value uint64, data []byte) error) error {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 {
 			return protowire.ParseError(n)
 		}
 		b = b[n:]
-		var v uint64
+
+		var value uint64
 		var data []byte
 		switch typ {
 		case protowire.VarintType:
-			v, n = protowire.ConsumeVarint(b)
+			value, n = protowire.ConsumeVarint(b)
 		case protowire.BytesType:
 			data, n = protowire.ConsumeBytes(b)
 		default:
@@ -174,7 +183,8 @@ func forEachField(b []byte, fn func(num protowire.Number, v uint64, data []byte)
 		if n < 0 {
 			return protowire.ParseError(n)
 		}
-		if err := fn(num, v, data); err != nil {
+
+		if err := fn(num, value, data); err != nil {
 			return err
 		}
 		b = b[n:]

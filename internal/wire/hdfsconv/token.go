@@ -19,7 +19,12 @@ func TokenToProto(t *dfs.Token) *hdfspb.Token {
 	if t == nil {
 		return EmptyTokenProto()
 	}
-	return &hdfspb.Token{Identifier: append([]byte{}, t.Identifier...), Password: append([]byte{}, t.Password...), Kind: &t.Kind, Service: &t.Service}
+	return &hdfspb.Token{
+		Identifier: append([]byte{}, t.Identifier...),
+		Password:   append([]byte{}, t.Password...),
+		Kind:       &t.Kind,
+		Service:    &t.Service,
+	}
 }
 
 // BlockKeysFromProto converts a NameNode's exported keys. It returns nil if block tokens are
@@ -28,12 +33,17 @@ func BlockKeysFromProto(p *hdfspb.ExportedBlockKeys) *token.BlockKeys {
 	if !p.GetIsBlockTokenEnabled() {
 		return nil
 	}
-	key := func(k *hdfspb.BlockKey) token.BlockKey {
+
+	convertKey := func(k *hdfspb.BlockKey) token.BlockKey {
 		return token.BlockKey{ID: int32(k.GetKeyId()), Expiry: int64(k.GetExpiryDate()), Secret: k.GetKeyBytes()}
 	}
-	keys := &token.BlockKeys{IntervalMS: int64(p.GetKeyUpdateInterval()), LifetimeMS: int64(p.GetTokenLifeTime()), Current: key(p.CurrentKey)}
+	keys := &token.BlockKeys{
+		IntervalMS: int64(p.GetKeyUpdateInterval()),
+		LifetimeMS: int64(p.GetTokenLifeTime()),
+		Current:    convertKey(p.CurrentKey),
+	}
 	for _, k := range p.AllKeys {
-		keys.All = append(keys.All, key(k))
+		keys.All = append(keys.All, convertKey(k))
 	}
 	return keys
 }
@@ -44,17 +54,18 @@ func BlockKeysToProto(keys *token.BlockKeys) *hdfspb.ExportedBlockKeys {
 	if !enabled {
 		keys = &token.BlockKeys{Current: token.BlockKey{Secret: []byte{}}}
 	}
-	key := func(k token.BlockKey) *hdfspb.BlockKey {
+
+	convertKey := func(k token.BlockKey) *hdfspb.BlockKey {
 		return &hdfspb.BlockKey{KeyId: new(uint32(k.ID)), ExpiryDate: new(uint64(k.Expiry)), KeyBytes: k.Secret}
 	}
 	p := &hdfspb.ExportedBlockKeys{
 		IsBlockTokenEnabled: &enabled,
 		KeyUpdateInterval:   new(uint64(keys.IntervalMS)),
 		TokenLifeTime:       new(uint64(keys.LifetimeMS)),
-		CurrentKey:          key(keys.Current),
+		CurrentKey:          convertKey(keys.Current),
 	}
 	for _, k := range keys.All {
-		p.AllKeys = append(p.AllKeys, key(k))
+		p.AllKeys = append(p.AllKeys, convertKey(k))
 	}
 	return p
 }

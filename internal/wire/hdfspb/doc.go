@@ -4,8 +4,7 @@
 //
 // The messages are proto2, because HDFS requires fields on the wire even when they are
 // zero: Go fields are pointers and encoders must set every required one. MarshalVT and
-// UnmarshalVT are the fast ways to bytes and back. UnmarshalVT reports a missing
-// required field; MarshalVT too.
+// UnmarshalVT are the fast encoder and decoder. Both report a missing required field.
 //
 // The messages are registered in the protobuf package redoubt.hdfs, not hadoop.hdfs, so that a
 // program can also link another HDFS client's generated code without a registry conflict.

@@ -46,7 +46,11 @@ var clientMethods = []Method{
 	{"addBlock", newMessage[AddBlockRequest], newMessage[BlockResponse]},
 	{"addCacheDirective", newMessage[Empty], newMessage[Empty]},
 	{"addCachePool", newMessage[Empty], newMessage[Empty]},
-	{"addErasureCodingPolicies", newMessage[GetErasureCodingPoliciesResponse], newMessage[AddErasureCodingPoliciesResponse]},
+	{
+		"addErasureCodingPolicies",
+		newMessage[GetErasureCodingPoliciesResponse],
+		newMessage[AddErasureCodingPoliciesResponse],
+	},
 	{"allowSnapshot", newMessage[PathRequest], newMessage[Empty]},
 	{"append", newMessage[AppendRequest], newMessage[AppendResponse]},
 	{"cancelDelegationToken", newMessage[DelegationTokenRequest], newMessage[Empty]},

@@ -105,18 +105,20 @@ func (e *Exception) Error() string { return e.Class + ": " + e.Message }
 
 // ToException returns the Java class and message with which err is sent to a client.
 func ToException(err error) (class, message string) {
-	var x *Exception
-	if errors.As(err, &x) {
-		return x.Class, x.Message
+	var exception *Exception
+	if errors.As(err, &exception) {
+		return exception.Class, exception.Message
 	}
-	var e *dfs.Error
+
+	var dfsErr *dfs.Error
 	switch {
-	case !errors.As(err, &e):
+	case !errors.As(err, &dfsErr):
 		return exceptionClasses[dfs.Other], err.Error()
-	case e.Kind == dfs.SafeMode && dfs.Is(e.Err, dfs.Retriable): // HDFS wraps them the other way round
-		return ExceptionClass(dfs.Retriable), ExceptionClass(e.Kind) + ": " + e.Message()
+	case dfsErr.Kind == dfs.SafeMode && dfs.Is(dfsErr.Err, dfs.Retriable):
+		// HDFS nests these errors the other way round.
+		return ExceptionClass(dfs.Retriable), ExceptionClass(dfsErr.Kind) + ": " + dfsErr.Message()
 	}
-	return ExceptionClass(e.Kind), e.Message()
+	return ExceptionClass(dfsErr.Kind), dfsErr.Message()
 }
 
 // FailCall responds to a call with the exception for err.
@@ -134,9 +136,9 @@ func FailBadRequest(c *hadooprpc.Call, err error) {
 // FromRemoteError converts a server's error response to a *dfs.Error that wraps re. The Java
 // exception class determines the error kind. Any stack trace is removed from the message.
 func FromRemoteError(re *hadooprpc.RemoteError) *dfs.Error {
-	k, _ := KindOfException(re.Class)
+	kind, _ := KindOfException(re.Class)
 	msg, _, _ := strings.Cut(re.Message, "\n\tat ")
-	return &dfs.Error{Kind: k, Msg: msg, Err: re}
+	return &dfs.Error{Kind: kind, Msg: msg, Err: re}
 }
 
 // IsPlacementError reports whether err is a NameNode's error about too few DataNodes for a new

@@ -20,13 +20,21 @@ type request[T any] interface {
 // InlineMethod returns a Method that runs fn on the reader goroutine, which saves a goroutine
 // switch. fn should rarely block, because that delays the connection's later calls by some
 // milliseconds.
-func InlineMethod[T any, R request[T]](p hadooprpc.Permission, fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error)) hadooprpc.Method {
-	return hadooprpc.Method{Permission: p, NewRequest: func() any { return new(T) }, Serve: func(c *hadooprpc.Call) { decodeAndServe(c, fn) }}
+func InlineMethod[T any, R request[T]](
+	p hadooprpc.Permission, fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error),
+) hadooprpc.Method {
+	return hadooprpc.Method{
+		Permission: p,
+		NewRequest: func() any { return new(T) },
+		Serve:      func(c *hadooprpc.Call) { decodeAndServe(c, fn) },
+	}
 }
 
 // WorkerMethod returns a Method that decodes the request and runs fn on the server's worker pool.
 // fn may block, and later calls on the connection may finish first.
-func WorkerMethod[T any, R request[T]](p hadooprpc.Permission, fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error)) hadooprpc.Method {
+func WorkerMethod[T any, R request[T]](
+	p hadooprpc.Permission, fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error),
+) hadooprpc.Method {
 	m := InlineMethod(p, fn)
 	m.Serve = func(c *hadooprpc.Call) {
 		c.Go(func() { decodeAndServe(c, fn) })
@@ -34,24 +42,30 @@ func WorkerMethod[T any, R request[T]](p hadooprpc.Permission, fn func(c *hadoop
 	return m
 }
 
-func decodeAndServe[T any, R request[T]](c *hadooprpc.Call, fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error)) {
-	r := R(new(T))
-	if err := c.Decode(r); err != nil {
+func decodeAndServe[T any, R request[T]](
+	c *hadooprpc.Call, fn func(c *hadooprpc.Call, req R) (hadooprpc.Marshaler, error),
+) {
+	req := R(new(T))
+	if err := c.Decode(req); err != nil {
 		FailBadRequest(c, err)
 		return
 	}
-	m, err := fn(c, r)
+
+	resp, err := fn(c, req)
 	if err != nil {
 		FailCall(c, err)
 		return
 	}
-	c.Reply(m)
+	c.Reply(resp)
 }
 
 // AlwaysFailingMethod returns a Method that fails every call with err.
 func AlwaysFailingMethod(err error) hadooprpc.Method {
 	class, message := ToException(err)
-	return hadooprpc.Method{Permission: hadooprpc.AnyUser, Serve: func(c *hadooprpc.Call) { c.Fail(class, message) }}
+	return hadooprpc.Method{
+		Permission: hadooprpc.AnyUser,
+		Serve:      func(c *hadooprpc.Call) { c.Fail(class, message) },
+	}
 }
 
 // Empty is the response without fields.

@@ -13,14 +13,25 @@ import (
 func IsServedInAnyHAState(method string) bool { return uncheckedMethods[method] }
 
 var uncheckedMethods = map[string]bool{
-	"getDatanodeReport": true, "getDatanodeStorageReport": true, "getSlowDatanodeReport": true, "setSafeMode": true,
-	"saveNamespace": true, "restoreFailedStorage": true, "refreshNodes": true, "finalizeUpgrade": true, "upgradeStatus": true,
-	"metaSave": true, "setBalancerBandwidth": true, "getHAServiceState": true,
+	"getDatanodeReport":        true,
+	"getDatanodeStorageReport": true,
+	"getSlowDatanodeReport":    true,
+	"setSafeMode":              true,
+	"saveNamespace":            true,
+	"restoreFailedStorage":     true,
+	"refreshNodes":             true,
+	"finalizeUpgrade":          true,
+	"upgradeStatus":            true,
+	"metaSave":                 true,
+	"setBalancerBandwidth":     true,
+	"getHAServiceState":        true,
 }
 
 // IsReadOnlyMethod reports whether a method is read-only, judging by HDFS's naming convention.
 func IsReadOnlyMethod(method string) bool {
-	return slices.ContainsFunc([]string{"get", "is", "list", "check"}, func(verb string) bool { return strings.HasPrefix(method, verb) })
+	return slices.ContainsFunc([]string{"get", "is", "list", "check"}, func(verb string) bool {
+		return strings.HasPrefix(method, verb)
+	})
 }
 
 // IsObserverRead reports whether an observer NameNode may serve an RPC method. That is true of all
@@ -30,6 +41,12 @@ func IsObserverRead(method string) bool {
 }
 
 var activeOnlyMethods = map[string]bool{
-	"getQuotaUsage": true, "getAdditionalDatanode": true, "getDelegationToken": true, "getDataEncryptionKey": true, "getEditsFromTxid": true,
-	"getFsStats": true, "getFsReplicatedBlockStats": true, "getFsECBlockGroupStats": true,
+	"getQuotaUsage":             true,
+	"getAdditionalDatanode":     true,
+	"getDelegationToken":        true,
+	"getDataEncryptionKey":      true,
+	"getEditsFromTxid":          true,
+	"getFsStats":                true,
+	"getFsReplicatedBlockStats": true,
+	"getFsECBlockGroupStats":    true,
 }
