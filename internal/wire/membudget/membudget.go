@@ -44,11 +44,11 @@ func (b *Budget) AcquirePriority(n int) error {
 	return b.acquireWithinLimit(n, b.max)
 }
 
-func (b *Budget) acquireWithinLimit(n int, max int64) error {
+func (b *Budget) acquireWithinLimit(n int, limit int64) error {
 	if n <= 0 {
 		return nil
 	}
-	if b.used.Add(int64(n)) > max {
+	if b.used.Add(int64(n)) > limit {
 		b.used.Add(-int64(n))
 		return ErrExhausted
 	}
@@ -81,8 +81,8 @@ func (b *Budget) Used() int64 {
 	return b.used.Load()
 }
 
-// Share is one user's access to a Budget, for memory that the user can keep for long by not reading a
-// response. The zero value is unlimited. It is safe for concurrent use.
+// Share is one user's access to a Budget, for memory that the user can keep for long by not reading
+// a response. The zero value is unlimited. It is safe for concurrent use.
 type Share struct {
 	Budget *Budget
 	User   string
@@ -96,38 +96,42 @@ func (s Share) Acquire(n int) error { return s.acquire(n, false) }
 func (s Share) AcquirePriority(n int) error { return s.acquire(n, true) }
 
 func (s Share) acquire(n int, hasPriority bool) error {
-	b := s.Budget
-	if b == nil || n <= 0 {
+	budget := s.Budget
+	if budget == nil || n <= 0 {
 		return nil
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	limit, held := b.normalMax, b.byUser[s.User]
+
+	budget.mu.Lock()
+	defer budget.mu.Unlock()
+	limit, held := budget.normalMax, budget.byUser[s.User]
 	if hasPriority {
-		limit = b.max
+		limit = budget.max
 	} else if held > 0 && held+int64(n) > limit/2 {
 		return ErrExhausted
 	}
-	if err := b.acquireWithinLimit(n, limit); err != nil {
+	if err := budget.acquireWithinLimit(n, limit); err != nil {
 		return err
 	}
-	if b.byUser == nil {
-		b.byUser = map[string]int64{}
+
+	if budget.byUser == nil {
+		budget.byUser = map[string]int64{}
 	}
-	b.byUser[s.User] += int64(n)
+	budget.byUser[s.User] += int64(n)
 	return nil
 }
 
 // Release returns n bytes that were acquired through the same user's Share.
 func (s Share) Release(n int) {
-	b := s.Budget
-	if b == nil || n == 0 {
+	budget := s.Budget
+	if budget == nil || n == 0 {
 		return
 	}
-	b.Release(n)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.byUser[s.User] -= int64(n); b.byUser[s.User] == 0 {
-		delete(b.byUser, s.User)
+	budget.Release(n)
+
+	budget.mu.Lock()
+	defer budget.mu.Unlock()
+	budget.byUser[s.User] -= int64(n)
+	if budget.byUser[s.User] == 0 {
+		delete(budget.byUser, s.User)
 	}
 }

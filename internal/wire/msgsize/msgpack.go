@@ -6,11 +6,15 @@ const maxStructFields = 64
 // EstimateMsgpack returns the decoded size of a sequence of msgpack values. If it succeeds, b holds
 // all the bytes and elements that it declares, so a decoder can trust the lengths.
 func EstimateMsgpack(b []byte) (int, error) {
-	size, longest := len(b), 0
+	size, longestList := len(b), 0
+
+	// missing counts the values that the open arrays and maps have declared but not yet supplied.
+	// Each of those values needs at least one byte.
 	for missing := 0; len(b) > 0 || missing > 0; {
 		if missing > len(b) {
 			return 0, errMalformed
 		}
+
 		isNil := b[0] == 0xc0
 		length, children, ok := measureMsgpackValue(b)
 		if !ok {
@@ -18,24 +22,26 @@ func EstimateMsgpack(b []byte) (int, error) {
 		}
 		b = b[length:]
 		missing = max(missing-1, 0) + max(children, 0)
+
 		if children >= 0 || isNil { // either can stand for a whole struct
 			size += elementSize
 		} else {
 			size += valueSize
 		}
 		if children > maxStructFields {
-			longest = max(longest, children)
+			longestList = max(longestList, children)
 		}
 	}
+
 	// A list is allocated in full before the first element turns out to be of the wrong type.
-	return max(size, longest*elementSize), nil
+	return max(size, longestList*elementSize), nil
 }
 
 // measureMsgpackValue returns the length of the value at the start of b, without its children.
 // children is the number of values in an array or map, and -1 for other types.
 func measureMsgpackValue(b []byte) (length, children int, ok bool) {
-	// readCount reads the big-endian number after the type byte. It caps the number at a value that b
-	// cannot hold, so that no sum overflows.
+	// readCount reads the big-endian number after the type byte. It caps the number at a value that
+	// b cannot hold, so that no sum overflows.
 	readCount := func(width int) int {
 		length += width
 		var n uint64
@@ -44,6 +50,7 @@ func measureMsgpackValue(b []byte) (length, children int, ok bool) {
 		}
 		return int(min(n, uint64(len(b))))
 	}
+
 	length, children = 1, -1
 	payload := 0
 	switch c := b[0]; {
@@ -71,6 +78,7 @@ func measureMsgpackValue(b []byte) (length, children int, ok bool) {
 	default:
 		return 0, 0, false
 	}
+
 	length += payload
 	return length, children, length <= len(b)
 }

@@ -21,8 +21,8 @@ const (
 // The estimated memory of a message's parts, in addition to their encoded bytes.
 const (
 	valueSize = 16
-	// elementSize is for a list element that is not a number. It allows for the list's growth and for
-	// a handler's copy, and keeps the longest list at about 130,000 elements.
+	// elementSize is for a list element that is not a number. It allows for the list's growth and
+	// for a handler's copy, and keeps the longest list at about 130,000 elements.
 	elementSize = 128
 )
 
@@ -41,10 +41,12 @@ type Report interface{ IsBlockReport() }
 func Check(encoded, decoded, limit int) error {
 	const advice = "Use shorter names or lists"
 	if encoded > MaxEncoded {
-		return fmt.Errorf("%w: it has %d bytes, but the limit is %d. %s", ErrTooLarge, encoded, MaxEncoded, advice)
+		return fmt.Errorf("%w: it has %d bytes, but the limit is %d. %s",
+			ErrTooLarge, encoded, MaxEncoded, advice)
 	}
 	if decoded > limit {
-		return fmt.Errorf("%w: it needs about %d bytes of memory, but the limit is %d. %s", ErrTooLarge, decoded, limit, advice)
+		return fmt.Errorf("%w: it needs about %d bytes of memory, but the limit is %d. %s",
+			ErrTooLarge, decoded, limit, advice)
 	}
 	return nil
 }
@@ -52,5 +54,6 @@ func Check(encoded, decoded, limit int) error {
 // EstimateJSON returns the decoded size of a JSON text. It takes every separator for the start of
 // a list element, even within a string.
 func EstimateJSON(b []byte) int {
-	return len(b) + elementSize*(bytes.Count(b, []byte{','})+bytes.Count(b, []byte{'['})+bytes.Count(b, []byte{'{'}))
+	separators := bytes.Count(b, []byte{','}) + bytes.Count(b, []byte{'['}) + bytes.Count(b, []byte{'{'})
+	return len(b) + elementSize*separators
 }

@@ -44,6 +44,7 @@ func EstimateProtobuf(b []byte, m Unmarshaler) (int, error) {
 	if !ok {
 		return len(b), nil
 	}
+
 	size, err := scanMessage(b, described.ProtoReflect().Descriptor())
 	return len(b) + size, err
 }
@@ -51,8 +52,8 @@ func EstimateProtobuf(b []byte, m Unmarshaler) (int, error) {
 // scanMessage returns the memory that a message needs beyond its encoded bytes. It rejects all
 // input that the generated decoders could split into fields differently, such as groups. Its depth
 // is that of the message types, none of which contains itself.
-func scanMessage(b []byte, d protoreflect.MessageDescriptor) (int, error) {
-	fields := d.Fields()
+func scanMessage(b []byte, message protoreflect.MessageDescriptor) (int, error) {
+	fields := message.Fields()
 	size := structSize + fieldSize*fields.Len()
 	for len(b) > 0 {
 		number, wireType, n := protowire.ConsumeTag(b)
@@ -60,13 +61,15 @@ func scanMessage(b []byte, d protoreflect.MessageDescriptor) (int, error) {
 			return 0, errMalformed
 		}
 		b = b[n:]
-		if n = protowire.ConsumeFieldValue(number, wireType, b); n < 0 {
+		n = protowire.ConsumeFieldValue(number, wireType, b)
+		if n < 0 {
 			return 0, errMalformed
 		}
+
 		size += valueSize
-		if f := fields.ByNumber(number); f != nil && wireType == protowire.BytesType {
+		if field := fields.ByNumber(number); field != nil && wireType == protowire.BytesType {
 			value, _ := protowire.ConsumeBytes(b)
-			inner, err := scanDelimitedValue(value, f)
+			inner, err := scanDelimitedValue(value, field)
 			if err != nil {
 				return 0, err
 			}
@@ -78,12 +81,13 @@ func scanMessage(b []byte, d protoreflect.MessageDescriptor) (int, error) {
 }
 
 // scanDelimitedValue is like scanMessage for a field's string, message or packed list of numbers.
-func scanDelimitedValue(b []byte, f protoreflect.FieldDescriptor) (size int, err error) {
-	switch f.Kind() {
+func scanDelimitedValue(b []byte, field protoreflect.FieldDescriptor) (size int, err error) {
+	switch field.Kind() {
 	case protoreflect.StringKind, protoreflect.BytesKind:
 	case protoreflect.MessageKind:
-		size, err = scanMessage(b, f.Message())
+		size, err = scanMessage(b, field.Message())
 	default:
+		// Each byte without the continuation bit ends one varint of a packed list.
 		for _, c := range b {
 			if c < 0x80 {
 				size += valueSize
@@ -94,7 +98,8 @@ func scanDelimitedValue(b []byte, f protoreflect.FieldDescriptor) (size int, err
 		}
 		return size, err
 	}
-	if f.IsList() {
+
+	if field.IsList() {
 		size += elementSize - valueSize
 	}
 	return size, err

@@ -33,7 +33,7 @@ type Slots struct {
 	mu     sync.Mutex
 	open   map[*Slot]struct{}
 	normal int // number of admitted connections without priority
-	// normalByUser counts those of them whose user is known.
+	// normalByUser counts the admitted connections without priority whose user is known.
 	normalByUser map[string]int
 }
 
@@ -57,9 +57,9 @@ const reserveDivisor = 8
 
 // NewSlots returns a limit of maxConns connections, an eighth of them reserved for priority use.
 func NewSlots(maxConns int) *Slots {
-	p := &Slots{createdAt: time.Now(), open: map[*Slot]struct{}{}, normalByUser: map[string]int{}}
-	p.SetMax(maxConns)
-	return p
+	slots := &Slots{createdAt: time.Now(), open: map[*Slot]struct{}{}, normalByUser: map[string]int{}}
+	slots.SetMax(maxConns)
+	return slots
 }
 
 // SetMax changes the connection limit. It evicts no connections.
@@ -94,10 +94,11 @@ func (s *Slots) Acquire(conn io.Closer) *Slot {
 			return nil
 		}
 	}
-	l := s.addSlotLocked(conn, 0)
+	slot := s.addSlotLocked(conn, 0)
 	s.mu.Unlock()
+
 	victim.closeEvictedConn()
-	return l
+	return slot
 }
 
 // delayEviction returns how long to wait before Acquire, so that it evicts no connection within its
@@ -109,10 +110,11 @@ func (s *Slots) delayEviction() time.Duration {
 	if len(s.open) < s.Max() {
 		return 0
 	}
+
 	var oldest *Slot
-	for l := range s.open {
-		if oldest == nil || l.deadline.Load() < oldest.deadline.Load() {
-			oldest = l
+	for slot := range s.open {
+		if oldest == nil || slot.deadline.Load() < oldest.deadline.Load() {
+			oldest = slot
 		}
 	}
 	if oldest == nil || oldest.admitted || oldest.hasBeenIdle {
@@ -130,10 +132,10 @@ func (s *Slots) AcquireOutbound(conn io.Closer) *Slot {
 }
 
 func (s *Slots) addSlotLocked(conn io.Closer, protectFor time.Duration) *Slot {
-	l := &Slot{owner: s, conn: conn}
-	l.DeferEviction(protectFor)
-	s.open[l] = struct{}{}
-	return l
+	slot := &Slot{owner: s, conn: conn}
+	slot.DeferEviction(protectFor)
+	s.open[slot] = struct{}{}
+	return slot
 }
 
 // evictOldestIdleLocked frees and returns the slot of the connection that has been evictable
@@ -142,13 +144,18 @@ func (s *Slots) addSlotLocked(conn io.Closer, protectFor time.Duration) *Slot {
 func (s *Slots) evictOldestIdleLocked(normalOnly bool) *Slot {
 	var victim *Slot
 	now := s.nanosSinceCreation()
-	for l := range s.open {
-		until := l.deadline.Load()
-		if until > now || normalOnly && !l.normal || victim != nil && until >= victim.deadline.Load() || l.normal && l.Busy != nil && l.Busy() {
+	for slot := range s.open {
+		protectedUntil := slot.deadline.Load()
+		isProtected := protectedUntil > now || normalOnly && !slot.normal
+		if isProtected || victim != nil && protectedUntil >= victim.deadline.Load() {
 			continue
 		}
-		victim = l
+		if slot.normal && slot.Busy != nil && slot.Busy() {
+			continue
+		}
+		victim = slot
 	}
+
 	if victim != nil {
 		victim.releaseLocked()
 	}
@@ -162,9 +169,10 @@ func (s *Slot) closeEvictedConn() {
 		return
 	}
 	_ = s.conn.Close() // ignore the error; the connection's handler notices the close
+
 	nc, ok := s.conn.(net.Conn)
-	if r := s.owner.Refuser; r != nil && ok && !s.admitted {
-		r.RecordRejection(nc.RemoteAddr())
+	if refuser := s.owner.Refuser; refuser != nil && ok && !s.admitted {
+		refuser.RecordRejection(nc.RemoteAddr())
 		return
 	}
 	s.owner.dropped.Add(1)
@@ -183,28 +191,36 @@ func (s *Slot) AdmitUser(user string, priority bool, protectFor time.Duration) b
 	if s == nil {
 		return true
 	}
-	p := s.owner
-	p.mu.Lock()
+
+	slots := s.owner
+	slots.mu.Lock()
 	var victim *Slot
 	ok := !s.released
-	if ok && !priority && !s.normal && p.normal >= p.Max()-int(p.reserve.Load()) {
-		if victim = p.evictOldestIdleLocked(true); victim == nil {
-			victim = p.evictFromLargestUserLocked(p.normalByUser[user] + 1)
+
+	// A connection without priority must not use the reserve, so it may have to evict another.
+	needsNormalSlot := ok && !priority && !s.normal
+	if needsNormalSlot && slots.normal >= slots.Max()-int(slots.reserve.Load()) {
+		victim = slots.evictOldestIdleLocked(true)
+		if victim == nil {
+			victim = slots.evictFromLargestUserLocked(slots.normalByUser[user] + 1)
 		}
 		ok = victim != nil
 	}
+
 	// Priority connections may outgrow the reserve, but must leave room for handshakes.
-	if ok && priority && len(p.open) > p.Max()-int(p.reserve.Load())/2 {
-		victim = p.evictFromLargestUserLocked(1)
+	if ok && priority && len(slots.open) > slots.Max()-int(slots.reserve.Load())/2 {
+		victim = slots.evictFromLargestUserLocked(1)
 	}
+
 	if ok {
 		s.admitted = true
-		s.setNonPriorityLocked(false)
+		s.setNonPriorityLocked(false) // stop counting the slot for its previous user
 		s.user = user
 		s.setNonPriorityLocked(!priority)
 		s.DeferEviction(protectFor)
 	}
-	p.mu.Unlock()
+	slots.mu.Unlock()
+
 	victim.closeEvictedConn()
 	return ok
 }
@@ -213,35 +229,41 @@ func (s *Slot) AdmitUser(user string, priority bool, protectFor time.Duration) b
 // most, if that is more than the given number. The caller must close its connection.
 func (s *Slots) evictFromLargestUserLocked(moreThan int) (victim *Slot) {
 	largest := ""
-	for user, n := range s.normalByUser {
-		if n > moreThan {
-			largest, moreThan = user, n
+	for user, count := range s.normalByUser {
+		if count > moreThan {
+			largest, moreThan = user, count
 		}
 	}
 	if largest == "" {
 		return nil
 	}
-	for l := range s.open {
-		if l.normal && l.user == largest && (victim == nil || l.deadline.Load() < victim.deadline.Load()) {
-			victim = l
+
+	for slot := range s.open {
+		belongsToLargest := slot.normal && slot.user == largest
+		if belongsToLargest && (victim == nil || slot.deadline.Load() < victim.deadline.Load()) {
+			victim = slot
 		}
 	}
 	victim.releaseLocked()
 	return victim
 }
 
+// setNonPriorityLocked sets whether the slot counts as an admitted connection without priority, and
+// updates the counts of its port and its user.
 func (s *Slot) setNonPriorityLocked(nonPriority bool) {
 	if s.normal == nonPriority {
 		return
 	}
 	s.normal = nonPriority
+
 	delta := -1
 	if nonPriority {
 		delta = 1
 	}
 	s.owner.normal += delta
 	if byUser := s.owner.normalByUser; s.user != "" {
-		if byUser[s.user] += delta; byUser[s.user] == 0 {
+		byUser[s.user] += delta
+		if byUser[s.user] == 0 {
 			delete(byUser, s.user)
 		}
 	}
@@ -262,6 +284,7 @@ func (s *Slot) MarkIdle() {
 	if s == nil {
 		return
 	}
+
 	s.DeferEviction(0)
 	s.owner.mu.Lock()
 	s.hasBeenIdle = true

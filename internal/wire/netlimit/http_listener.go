@@ -8,11 +8,16 @@ import (
 
 // NewHTTPListener limits a web server to max connections. name identifies it in the log.
 func NewHTTPListener(l net.Listener, max int, name string, log *slog.Logger) *Listener {
-	limited := &Listener{Listener: l, Slots: NewSlots(max), Refuser: &Refuser{
-		Response: fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\n"+
-			"Content-Length: %d\r\nRetry-After: 1\r\nConnection: close\r\n\r\n%s", len(TooManyConnsMessage), TooManyConnsMessage),
-		OnReject: LogRejections(log, name, max),
-	}}
+	response := fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\n"+
+		"Content-Type: text/plain; charset=utf-8\r\n"+
+		"Content-Length: %d\r\nRetry-After: 1\r\nConnection: close\r\n\r\n%s",
+		len(TooManyConnsMessage), TooManyConnsMessage)
+
+	limited := &Listener{
+		Listener: l,
+		Slots:    NewSlots(max),
+		Refuser:  &Refuser{Response: response, OnReject: LogRejections(log, name, max)},
+	}
 	limited.Slots.Refuser = limited.Refuser
 	return limited
 }
@@ -26,6 +31,7 @@ func LogRejections(log *slog.Logger, serverName string, maxConns int) func(int, 
 		return nil
 	}
 	return func(n int, last net.Addr) {
-		log.Warn(serverName+" has reached its connection limit; refusing new connections", "limit", maxConns, "refused", n, "last", last)
+		log.Warn(serverName+" has reached its connection limit; refusing new connections",
+			"limit", maxConns, "refused", n, "last", last)
 	}
 }

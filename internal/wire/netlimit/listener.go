@@ -30,13 +30,15 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		for delay := l.Slots.delayEviction(); delay > 0; delay = l.Slots.delayEviction() {
 			time.Sleep(delay)
 		}
+
 		closed, cancel := context.WithCancel(context.Background())
 		conn := cancelingConn{nc, cancel}
-		if place := l.Slots.Acquire(conn); place != nil {
-			return &Conn{Conn: conn, closed: closed, slot: place}, nil
+		if slot := l.Slots.Acquire(conn); slot != nil {
+			return &Conn{Conn: conn, closed: closed, slot: slot}, nil
 		}
 		cancel()
 		l.Refuser.Refuse(nc)

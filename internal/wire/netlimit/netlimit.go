@@ -69,21 +69,23 @@ func (r *Refuser) RecordRejection(from net.Addr) {
 	r.mu.Lock()
 	r.total++
 	r.unreported++
-	n, now := 0, time.Now()
+	toReport, now := 0, time.Now()
 	if r.OnReject != nil && now.Sub(r.reportedAt) >= rejectionReportInterval {
-		n = r.unreported
+		toReport = r.unreported
 		r.unreported = 0
 		r.reportedAt = now
 	}
 	r.mu.Unlock()
-	if n > 0 {
-		r.OnReject(n, from)
+
+	if toReport > 0 {
+		r.OnReject(toReport, from)
 	}
 }
 
 // Refuse rejects a connection: in the background, it sends r.Response and then closes nc.
 func (r *Refuser) Refuse(nc net.Conn) {
 	r.RecordRejection(nc.RemoteAddr())
+
 	r.mu.Lock()
 	respond := len(r.Response) > 0 && r.sending < maxConcurrentRejections && !r.closed
 	if respond {
@@ -95,6 +97,7 @@ func (r *Refuser) Refuse(nc net.Conn) {
 		_ = nc.Close() // ignore the close error: the connection was never served
 		return
 	}
+
 	go func() {
 		defer r.wg.Done()
 		respondAndClose(nc, r.Response)
@@ -116,6 +119,7 @@ func (r *Refuser) Close() {
 // because closing a socket with unread data resets the connection and loses the response.
 func respondAndClose(nc net.Conn, response []byte) {
 	defer nc.Close()
+
 	if nc.SetDeadline(time.Now().Add(rejectionTimeout)) != nil {
 		return
 	}
@@ -125,9 +129,10 @@ func respondAndClose(nc net.Conn, response []byte) {
 	if half, ok := nc.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		return
 	}
-	var drop [512]byte
+
+	var discarded [512]byte
 	for range 64 { // discard at most 32 KiB of the request
-		if _, err := nc.Read(drop[:]); err != nil {
+		if _, err := nc.Read(discarded[:]); err != nil {
 			return
 		}
 	}
