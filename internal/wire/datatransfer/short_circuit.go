@@ -60,6 +60,7 @@ func (c *Conn) SendShmResponse(resp *ShmResponse) error {
 	if resp.ID != nil {
 		m.Id = resp.ID.toProto()
 	}
+
 	b, err := appendDelimitedProto(nil, m)
 	if err != nil {
 		return err
@@ -78,6 +79,7 @@ func (r *Reader) ReadShmResponse() (*ShmResponse, error) {
 	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, fmt.Errorf("datatransfer: response: %w: %w", ErrFrame, err)
 	}
+
 	resp := &ShmResponse{Status: Status(m.GetStatus()), Message: m.GetError()}
 	if m.Id != nil {
 		resp.ID = &ShmID{m.Id.GetHi(), m.Id.GetLo()}
@@ -99,15 +101,16 @@ func decodeFDsRequest(b []byte) (Request, error) {
 	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
-	q := &FDsRequest{
+
+	req := &FDsRequest{
 		Block:     blockRefFromProto(m.Header),
 		MaxFormat: m.GetMaxVersion(),
 		Receipt:   m.GetSupportsReceiptVerification(),
 	}
 	if m.SlotId != nil {
-		q.Slot = new(slotIDFromProto(m.SlotId))
+		req.Slot = new(slotIDFromProto(m.SlotId))
 	}
-	return q, nil
+	return req, nil
 }
 
 func decodeReleaseRequest(b []byte) (Request, error) {

@@ -21,10 +21,11 @@ const MaxSmallBlock = 128 << 10
 var framePool = sync.Pool{New: func() any { return new([]byte) }}
 
 // SendSmallBlock sends a write request and the block's packets in one network write.
-func (c *Conn) SendSmallBlock(q *WriteRequest, appendPackets func(dst []byte) []byte) error {
+func (c *Conn) SendSmallBlock(req *WriteRequest, appendPackets func(dst []byte) []byte) error {
 	frame := framePool.Get().(*[]byte)
 	defer framePool.Put(frame)
-	b, err := AppendRequest((*frame)[:0], q)
+
+	b, err := AppendRequest((*frame)[:0], req)
 	if err != nil {
 		return err
 	}
@@ -47,12 +48,18 @@ func (r *Reader) ReadSmallBlock(data, last *Packet) error {
 	if err := r.fillAtLeast(packetPrefixSize, initialPacketBuffer); err != nil {
 		return toUnexpectedEOF(err)
 	}
-	n := packetPrefixSize + int64(binary.BigEndian.Uint32(r.buf[r.pos:])) - 4 + int64(binary.BigEndian.Uint16(r.buf[r.pos+4:]))
+
+	// The payload length includes its own four bytes.
+	payloadLen := int64(binary.BigEndian.Uint32(r.buf[r.pos:]))
+	headerLen := int64(binary.BigEndian.Uint16(r.buf[r.pos+4:]))
+	packetSize := packetPrefixSize + payloadLen - 4 + headerLen
 	// Allow twice the maximum data size, to leave space for the checksums even if chunks are tiny.
-	if n > 2*MaxSmallBlock {
-		return fmt.Errorf("datatransfer: single-message block in a packet of %d bytes: %w", n, ErrFrame)
+	if packetSize > 2*MaxSmallBlock {
+		return fmt.Errorf("datatransfer: single-message block in a packet of %d bytes: %w", packetSize, ErrFrame)
 	}
-	if err := r.fillAtLeast(max(0, int(n))+packetPrefixSize+headerSize, packetBuffer); err != nil {
+
+	// Buffer both packets first, so that reading the last packet does not move the data packet.
+	if err := r.fillAtLeast(max(0, int(packetSize))+packetPrefixSize+headerSize, packetBuffer); err != nil {
 		return toUnexpectedEOF(err)
 	}
 	if err := r.ReadPacket(data); err != nil {
@@ -61,8 +68,10 @@ func (r *Reader) ReadSmallBlock(data, last *Packet) error {
 	if err := r.ReadPacket(last); err != nil {
 		return err
 	}
+
 	if data.Offset != 0 || len(data.Data) == 0 || !last.Last {
-		return fmt.Errorf("datatransfer: single-message block in packets of %d and %d bytes: %w", len(data.Data), len(last.Data), ErrFrame)
+		return fmt.Errorf("datatransfer: single-message block in packets of %d and %d bytes: %w",
+			len(data.Data), len(last.Data), ErrFrame)
 	}
 	return nil
 }
@@ -75,6 +84,7 @@ func (r *Reader) ReadSmallBlockResponse(ack *Ack) (*Response, error) {
 	if err != nil || resp.Status != StatusSuccess {
 		return resp, toUnexpectedEOF(err)
 	}
+
 	for seqno := int64(0); seqno < 2; {
 		if err := r.ReadAck(ack); err != nil {
 			return nil, toUnexpectedEOF(err)
@@ -83,7 +93,8 @@ func (r *Reader) ReadSmallBlockResponse(ack *Ack) (*Response, error) {
 		case ack.Seqno == HeartbeatSeqno || ack.Seqno == OOBSeqno:
 			continue
 		case ack.Seqno != seqno:
-			return nil, fmt.Errorf("datatransfer: acknowledgement of packet %d instead of %d: %w", ack.Seqno, seqno, ErrFrame)
+			return nil, fmt.Errorf("datatransfer: acknowledgement of packet %d instead of %d: %w",
+				ack.Seqno, seqno, ErrFrame)
 		case ack.FirstFailedNode() >= 0:
 			return resp, nil
 		}
@@ -102,6 +113,7 @@ func (c *Conn) SendSmallBlockResponse(replies []Status) error {
 	for seqno := range int64(2) {
 		b = AppendAck(b, &Ack{Seqno: seqno, Replies: replies})
 	}
+
 	c.out = b
 	_, err = c.Net.Write(b)
 	return err

@@ -14,13 +14,15 @@ func createSealedFile() (*os.File, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("memfd_create", err)
 	}
-	f := os.NewFile(uintptr(fd), segmentName)
-	if err = f.Truncate(segmentSize); err == nil {
+	file := os.NewFile(uintptr(fd), segmentName)
+
+	err = file.Truncate(segmentSize)
+	if err == nil {
 		const seals = unix.F_SEAL_GROW | unix.F_SEAL_SHRINK | unix.F_SEAL_SEAL
-		_, err = unix.FcntlInt(f.Fd(), unix.F_ADD_SEALS, seals)
+		_, err = unix.FcntlInt(file.Fd(), unix.F_ADD_SEALS, seals)
 	}
 	if err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, errors.Join(err, file.Close())
 	}
-	return f, nil
+	return file, nil
 }

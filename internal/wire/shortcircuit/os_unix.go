@@ -18,23 +18,24 @@ const isSupported = true
 // checkDirTrusted returns an error if anyone but root and this process's user may change dir. Like
 // the checks of package vfs, it is disabled in containers, where the host decides on ownership.
 func checkDirTrusted(dir string) error {
-	var st unix.Stat_t
-	if err := unix.Stat(dir, &st); err != nil {
+	var stat unix.Stat_t
+	if err := unix.Stat(dir, &stat); err != nil {
 		return &fs.PathError{Op: "stat", Path: dir, Err: err}
 	}
+
 	const advice = "could replace the socket: choose another directory, or run"
 	switch {
-	case st.Mode&unix.S_IFMT != unix.S_IFDIR:
+	case stat.Mode&unix.S_IFMT != unix.S_IFDIR:
 		return fmt.Errorf("%s is not a directory", dir)
 	case os.Getenv("REDOUBT_TRUST_LOCAL_USERS") == "1":
-	case st.Mode&0o002 != 0:
+	case stat.Mode&0o002 != 0:
 		return fmt.Errorf("%s is world-writable, so any user could replace the socket: "+
 			"choose a directory such as /var/lib/hadoop-hdfs", dir)
-	case st.Mode&0o020 != 0 && st.Gid != 0:
-		return fmt.Errorf("%s is group-writable, so group %d %s chmod g-w", dir, st.Gid, advice)
-	case st.Uid != 0 && int(st.Uid) != os.Geteuid():
+	case stat.Mode&0o020 != 0 && stat.Gid != 0:
+		return fmt.Errorf("%s is group-writable, so group %d %s chmod g-w", dir, stat.Gid, advice)
+	case stat.Uid != 0 && int(stat.Uid) != os.Geteuid():
 		return fmt.Errorf("%w: %s belongs to user %d, who %s chown",
-			fs.ErrPermission, dir, st.Uid, advice)
+			fs.ErrPermission, dir, stat.Uid, advice)
 	}
 	return nil
 }
@@ -65,6 +66,7 @@ func (r *FileReceiver) Read(p []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	messages, err := unix.ParseSocketControlMessage(control[:controlSize])
 	if err != nil {
 		return 0, err

@@ -85,12 +85,13 @@ func tryNewRegistry(createFile func() (*os.File, error)) (*Registry, error) {
 		segments:   map[datatransfer.ShmID]*Segment{},
 		byBlock:    map[dfs.BlockID]map[slot]struct{}{},
 	}
-	s, f, err := r.CreateSegment(nil, func(int) {})
+
+	segment, file, err := r.CreateSegment(nil, func(int) {})
 	if err != nil {
 		return nil, err
 	}
-	r.RemoveSegment(s)
-	return r, f.Close()
+	r.RemoveSegment(segment)
+	return r, file.Close()
 }
 
 func createUnlinkedFile(dir string) (*os.File, error) {
@@ -110,26 +111,28 @@ func createUnlinkedFile(dir string) (*os.File, error) {
 // onUse is called with the number of registered slots whenever it changes. It runs under the
 // registry's lock, so it must not block.
 func (r *Registry) CreateSegment(conn *net.UnixConn, onUse func(int)) (*Segment, *os.File, error) {
-	f, err := r.createFile()
+	file, err := r.createFile()
 	if err != nil {
 		return nil, nil, err
 	}
-	s := &Segment{conn: conn, onUse: onUse, blocks: map[int32]dfs.BlockID{}}
+
+	segment := &Segment{conn: conn, onUse: onUse, blocks: map[int32]dfs.BlockID{}}
 	// In a sparse file, a full file system would cause SIGBUS in the client.
-	_, err = f.WriteAt(make([]byte, segmentSize), 0)
+	_, err = file.WriteAt(make([]byte, segmentSize), 0)
 	if err == nil {
-		s.memory, err = mapSegment(f)
+		segment.memory, err = mapSegment(file)
 	}
 	if err == nil {
-		err = binary.Read(rand.Reader, binary.BigEndian, &s.ID)
+		err = binary.Read(rand.Reader, binary.BigEndian, &segment.ID)
 	}
 	if err != nil {
-		return nil, nil, errors.Join(err, f.Close())
+		return nil, nil, errors.Join(err, file.Close())
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.segments[s.ID] = s
-	return s, f, nil
+	r.segments[segment.ID] = segment
+	return segment, file, nil
 }
 
 // RemoveSegment releases a segment's slots and unmaps it.
@@ -140,6 +143,7 @@ func (r *Registry) RemoveSegment(s *Segment) {
 		r.releaseLocked(slot{s, index})
 	}
 	r.mu.Unlock()
+
 	_ = unmapSegment(s.memory) // fails only for memory that is not mapped
 }
 
@@ -147,6 +151,7 @@ func (r *Registry) RemoveSegment(s *Segment) {
 func (r *Registry) Register(id datatransfer.SlotID, block dfs.BlockID) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	s, err := r.findSlotLocked(id)
 	if err != nil {
 		return err
@@ -157,6 +162,7 @@ func (r *Registry) Register(id datatransfer.SlotID, block dfs.BlockID) error {
 	if s.clearBits(0)&validBit == 0 {
 		return fmt.Errorf("RegisteredShm(%v): slot %d is not marked as valid.", id.Shm, id.Index)
 	}
+
 	s.segment.blocks[s.index] = block
 	s.segment.onUse(len(s.segment.blocks))
 	s.segment.abandoned[s.index] = false
@@ -171,6 +177,7 @@ func (r *Registry) Register(id datatransfer.SlotID, block dfs.BlockID) error {
 func (r *Registry) Release(id datatransfer.SlotID) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	s, err := r.findSlotLocked(id)
 	if err != nil {
 		return err
@@ -178,6 +185,7 @@ func (r *Registry) Release(id datatransfer.SlotID) error {
 	if !s.isRegistered() {
 		return fmt.Errorf("RegisteredShm(%v): slot %d does not exist.", id.Shm, id.Index)
 	}
+
 	r.releaseLocked(s)
 	return nil
 }
@@ -189,6 +197,7 @@ func (r *Registry) Abandon(id *datatransfer.SlotID) {
 	if id == nil {
 		return
 	}
+
 	r.mu.Lock()
 	s, err := r.findSlotLocked(*id)
 	isUsedUp := false
@@ -198,6 +207,7 @@ func (r *Registry) Abandon(id *datatransfer.SlotID) {
 		isUsedUp = !slices.Contains(s.segment.abandoned[:], false)
 	}
 	r.mu.Unlock()
+
 	if isUsedUp {
 		_ = s.segment.conn.CloseRead() // wakes the owner, unless it has closed the connection
 	}
@@ -233,9 +243,11 @@ func (r *Registry) findSlotLocked(id datatransfer.SlotID) (slot, error) {
 
 func (r *Registry) releaseLocked(s slot) {
 	s.clearBits(validBit)
+
 	block := s.segment.blocks[s.index]
 	delete(s.segment.blocks, s.index)
 	s.segment.onUse(len(s.segment.blocks))
+
 	delete(r.byBlock[block], s)
 	if len(r.byBlock[block]) == 0 {
 		delete(r.byBlock, block)
@@ -256,6 +268,7 @@ func (s slot) clearBits(bits uint64) (old uint64) {
 	if s.segment.faulted {
 		return 0
 	}
+
 	word := (*atomic.Uint64)(unsafe.Pointer(&s.segment.memory[s.index*slotSize]))
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() { s.segment.faulted = recover() != nil }()

@@ -49,10 +49,11 @@ type fileState struct {
 // RequestReplica asks the DataNode for a replica's files. conn must be a Unix domain connection. It
 // can be reused if the error is nil or ErrRefused.
 func RequestReplica(conn *datatransfer.Conn, block datatransfer.BlockRef) (_ *Replica, err error) {
-	q := &datatransfer.FDsRequest{Block: block, MaxFormat: datatransfer.ReplicaFormat}
-	if err := conn.SendRequest(q); err != nil {
+	req := &datatransfer.FDsRequest{Block: block, MaxFormat: datatransfer.ReplicaFormat}
+	if err := conn.SendRequest(req); err != nil {
 		return nil, err
 	}
+
 	receiver := &FileReceiver{Conn: conn.Net.(*net.UnixConn)}
 	defer func() {
 		if err != nil {
@@ -61,6 +62,7 @@ func RequestReplica(conn *datatransfer.Conn, block datatransfer.BlockRef) (_ *Re
 	}()
 	in := datatransfer.NewReader(receiver)
 	defer in.ReleaseBuffer()
+
 	resp, err := in.ReadResponse()
 	switch {
 	case err != nil:
@@ -70,6 +72,8 @@ func RequestReplica(conn *datatransfer.Conn, block datatransfer.BlockRef) (_ *Re
 	case resp.Status != datatransfer.StatusSuccess:
 		return nil, ErrRefused
 	}
+
+	// The descriptors arrive with one byte that follows the response.
 	if _, err := in.ReadByte(); err != nil {
 		return nil, err
 	}
@@ -93,6 +97,7 @@ func newReplica(data, meta *os.File) (*Replica, error) {
 	if !isVerifiable {
 		return nil, ErrRefused
 	}
+
 	state, err := statFile(data)
 	if err != nil {
 		return nil, err
@@ -103,8 +108,8 @@ func newReplica(data, meta *os.File) (*Replica, error) {
 // IsStale reports whether the DataNode has changed, moved, quarantined or deleted the replica. It
 // takes the place of a slot, at the cost of one system call.
 func (r *Replica) IsStale() bool {
-	now, err := statFile(r.data)
-	return err != nil || now != r.received || now.links == 0
+	current, err := statFile(r.data)
+	return err != nil || current != r.received || current.links == 0
 }
 
 // ReadRange returns the n verified bytes at offset off, in *buf, which it grows as needed. An error
@@ -113,19 +118,23 @@ func (r *Replica) ReadRange(buf *[]byte, off, n int64) ([]byte, error) {
 	if off+n > r.received.size {
 		return nil, io.ErrUnexpectedEOF
 	}
-	chunk := int64(r.sum.BytesPer)
-	start := off - off%chunk
-	end := min((off+n+chunk-1)/chunk*chunk, r.received.size)
+
+	// Checksums cover whole chunks, so widen the range to chunk boundaries.
+	chunkSize := int64(r.sum.BytesPer)
+	start := off - off%chunkSize
+	end := min((off+n+chunkSize-1)/chunkSize*chunkSize, r.received.size)
 	size := int(end - start)
 	total := size + r.sum.Size(size)
 	*buf = slices.Grow((*buf)[:0], total)
 	data, sums := (*buf)[:size], (*buf)[size:total]
+
 	if _, err := r.data.ReadAt(data, start); err != nil {
 		return nil, fmt.Errorf("shortcircuit: data file: %w", err)
 	}
-	if _, err := r.meta.ReadAt(sums, metaHeaderSize+start/chunk*crc32.Size); err != nil {
+	if _, err := r.meta.ReadAt(sums, metaHeaderSize+start/chunkSize*crc32.Size); err != nil {
 		return nil, fmt.Errorf("shortcircuit: meta file: %w", err)
 	}
+
 	if bad := r.sum.Verify(sums, data); bad >= 0 {
 		return nil, fmt.Errorf("shortcircuit: checksum mismatch at %d", start+int64(bad))
 	}

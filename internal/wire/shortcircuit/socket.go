@@ -44,14 +44,15 @@ func Listen(path string) (net.Listener, error) {
 	if err := removeStaleSocket(path); err != nil {
 		return nil, err
 	}
-	l, err := net.Listen("unix", path)
+
+	listener, err := net.Listen("unix", path)
 	if err != nil {
 		return nil, err
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
-		return nil, errors.Join(err, l.Close())
+		return nil, errors.Join(err, listener.Close())
 	}
-	return l, nil
+	return listener, nil
 }
 
 // PrepareDir creates the missing directories of a socket path. It fails if another user could
@@ -65,6 +66,8 @@ func PrepareDir(path string) error {
 	case len(path) > maxPathLength:
 		return fmt.Errorf("the path has %d bytes: want at most %d", len(path), maxPathLength)
 	}
+
+	// Check every directory from the root down, since any of them could be used to swap the socket.
 	var dir string
 	for i := range len(path) {
 		if path[i] != '/' {
@@ -100,6 +103,7 @@ func removeStaleSocket(path string) error {
 	if err != nil {
 		return err
 	}
+
 	isEmptyFile := info.Mode().IsRegular() && info.Size() == 0
 	if info.Mode().Type() != fs.ModeSocket && !isEmptyFile {
 		return errors.New("it exists and is not a socket: remove it, or choose another path")
