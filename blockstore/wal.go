@@ -237,7 +237,7 @@ func (l *wal) createFiles() (segmentSize int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := v.recordFeatureLevel(feature.Base); err != nil {
+	if err := v.recordFeatureLevel(feature.WriteAheadLogs); err != nil {
 		return 0, err
 	}
 	for _, seg := range []*walSegment{l.active, l.spare} {

@@ -13,7 +13,6 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
-	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
 )
@@ -314,8 +313,7 @@ func (dn *DataNode) recoverReplicas(
 	if err != nil {
 		return err
 	}
-	// Below that level, only an operator could accept the length.
-	if r.evidence.MayHideLongerReplica() && dn.FeatureLevel() >= feature.RecoveryMembers {
+	if r.evidence.MayHideLongerReplica() {
 		commit.Unproven = true
 	}
 	for _, err := range r.errs {
@@ -431,7 +429,7 @@ func (dn *DataNode) copyRecoveredBlock(
 	responses := callInParallel(ctx, len(targets), func(ctx context.Context, i int) (*struct{}, error) {
 		err := dn.transferReplica(ctx, b, &targets[i], "", nil)
 		if replaceFinalized && errors.Is(err, errTargetHasReplica) {
-			// On DataNodes of Hadoop and of 0.4.0, only a transfer on behalf of a client does that.
+			// On Hadoop's DataNodes, only a transfer on behalf of a client does that.
 			err = dn.transferReplica(ctx, b, &targets[i], "redoubt-truncate", nil)
 		}
 		return nil, err

@@ -68,9 +68,6 @@ func (s *session) reportQuarantinedReplicas(ctx context.Context, replicas []dfs.
 			UUID: s.dn.ID().UUID, PoolID: s.dn.state.cluster.PoolID, Replicas: batch,
 		})
 		cancel()
-		if dfs.Is(err, dfs.NoSuchMethod) { // the NameNode predates feature.QuarantineReports
-			break
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -104,9 +104,7 @@ func (dn *DataNode) handshakeAndOpenStore() error {
 				continue
 			}
 			if reply.MaxLevel < feature.Base {
-				return dfs.Errorf(dfs.IncorrectVersion, "datanode: NameNode %s runs release 0.3.0 or an older "+
-					"one, so the volumes were left unchanged. Upgrade the NameNodes first. For a cluster from "+
-					"before 0.3.0, build commit 44068d71 and follow docs/guides/upgrade.md", s.addr)
+				return feature.TooOldError("datanode: the software of NameNode " + s.addr)
 			}
 			if err := reply.Data.CheckMatchesDataNode(dn.portSecurity.settingsToReportToNameNode()); err != nil {
 				return fmt.Errorf("datanode: NameNode %s: %w", s.addr, err)
@@ -245,9 +243,8 @@ func (dn *DataNode) shutDown() {
 // shutdownReportTimeout limits how long a silent NameNode can delay a shutdown.
 const shutdownReportTimeout = time.Second
 
-// ReportShutdown makes every NameNode stop sending clients to this DataNode. It does so at every
-// feature level, since an older NameNode merely refuses the call. Close calls it if that has not
-// been done.
+// ReportShutdown makes every NameNode stop sending clients to this DataNode. Close calls it if
+// that has not been done.
 func (dn *DataNode) ReportShutdown() {
 	if dn.hasReportedShutdown.Load() {
 		return

@@ -69,13 +69,19 @@ func (dn *DataNode) FeatureLevel() feature.Level {
 	return max(feature.Base, feature.Level(dn.upgrade.level.Load()))
 }
 
-// raiseFeatureLevel records the level in a heartbeat response. It fails if this DataNode is too old
-// for it.
+// raiseFeatureLevel records the level in a heartbeat response. It fails if this DataNode does not
+// support that level.
 func (dn *DataNode) raiseFeatureLevel(reply *control.HeartbeatReply) error {
 	level := reply.Level
 	if err := level.CheckSupported(dn.cfg.MaxFeatureLevel, "this DataNode"); err != nil {
 		return err
 	}
+	if reply.Active { // a standby may not have applied the edit that has raised the level
+		if err := level.CheckNotTooOld(); err != nil {
+			return err
+		}
+	}
+
 	for {
 		known := dn.upgrade.level.Load()
 		if uint32(level) <= known || dn.upgrade.level.CompareAndSwap(known, uint32(level)) {

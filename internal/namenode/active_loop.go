@@ -19,6 +19,11 @@ import (
 //
 // If it returns an error, nothing has been started.
 func (n *NameNode) startActive(ctx context.Context) error {
+	// A new Raft peer has passed this check at startup without a namespace.
+	if err := n.checkClusterNotTooOld(); err != nil {
+		return err
+	}
+
 	s := &activePeriod{done: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	n.active.period.Store(s)

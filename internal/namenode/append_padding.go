@@ -7,7 +7,6 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 )
 
 // When Hadoop's client appends, it takes its position in the last block and in a checksum chunk from
@@ -37,8 +36,7 @@ func (n *NameNode) canAppendAtOffsetLocked(f *namespace.Inode, last op.BlockInfo
 	if padding == 0 || !needsPadding(holder) {
 		return true
 	}
-	return padding+last.Length < f.BlockSize &&
-		n.ns.FeatureLevel() >= feature.PaddedAppends && !n.blocks.HasLiveHadoopNode()
+	return padding+last.Length < f.BlockSize && !n.blocks.HasLiveHadoopNode()
 }
 
 // computePaddingLocked returns the padding of a block. It is 0 unless an append has reopened the
@@ -50,7 +48,7 @@ func (n *NameNode) computePaddingLocked(file dfs.InodeID, block dfs.BlockID) int
 	}
 	f, ok := n.ns.Inode(file)
 	open, _ := n.ns.LookupOpenFile(file)
-	// An append sets the binding length only from feature.PaddedAppends on.
+	// An append sets the binding length only from feature.ClosedLengths on.
 	if !ok || open.BindingLength == 0 || !needsPadding(open.Holder) {
 		return 0
 	}

@@ -12,7 +12,6 @@ import (
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
-	"redoubt/internal/protocol/feature"
 	"redoubt/internal/security/token"
 )
 
@@ -180,22 +179,15 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 	for _, t := range targets {
 		o.Pipeline = append(o.Pipeline, blockrecovery.Member{Node: t.Node.UUID, Storage: t.Storage, Addr: t.Node.TransferAddr()})
 	}
-	n.setIncarnationsLocked(o.Pipeline)
+	n.blocks.SetIncarnations(o.Pipeline)
 	return o, targets, nil
 }
 
-// setIncarnationsLocked adds the incarnations to a pipeline, if the edit log can hold them.
-func (n *NameNode) setIncarnationsLocked(pipeline []blockrecovery.Member) {
-	if n.ns.FeatureLevel() >= feature.RecoveryMembers {
-		n.blocks.SetIncarnations(pipeline)
-	}
-}
-
 // listReopenedPipelineLocked returns the pipeline to log for an append or truncate that reopens the
-// block before offset. It returns nil if there is none, or if the edit log cannot hold the pipeline.
+// block before offset. It returns nil if there is none.
 func (n *NameNode) listReopenedPipelineLocked(file dfs.InodeID, offset int64) []blockrecovery.Member {
 	blocks := n.ns.Blocks(nil, file, max(offset-1, 0), 1)
-	if len(blocks) == 0 || blocks[0].EC != nil || n.ns.FeatureLevel() < feature.RecoveryMembers {
+	if len(blocks) == 0 || blocks[0].EC != nil {
 		return nil
 	}
 	return n.blocks.ListReplicaHolders(blocks[0].ID, replicationForNewBlock(n.ns.EffectiveStoragePolicy(file), blocks[0].Replication))
@@ -209,7 +201,7 @@ func (r *request) resolveNewPipelineLocked(file dfs.InodeID, req *protocol.Updat
 	if dfs.Is(err, dfs.UnregisteredDataNode) && r.now.Sub(n.active.activeSince()) < reportGracePeriod {
 		return nil, dfs.Errorf(dfs.Retriable, "%v yet with this NameNode, which has just become active", err)
 	}
-	n.setIncarnationsLocked(pipeline)
+	n.blocks.SetIncarnations(pipeline)
 	return pipeline, err
 }
 

@@ -14,7 +14,6 @@ import (
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
-	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
 
@@ -497,8 +496,7 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 func (m *leaseManager) setAwaitedMembersLocked(o *op.CommitSync, recovered []protocol.Target) *op.CommitSync {
 	b, ok := m.ns.Block(o.Block.ID)
 	if ok && max(o.Length, 0) < b.Length {
-		acceptsByItself := m.ns.FeatureLevel() >= feature.RecoveryMembers
-		o.Unproven = o.Unproven || acceptsByItself || m.collectEvidenceLocked(b).IsIncomplete()
+		o.Unproven = true
 		m.log.Warn("lease recovery has found fewer bytes than the writer had flushed",
 			"path", m.ns.ShortPath(b.File), "block", b.Block.String(),
 			"flushed", b.Length, "length", max(o.Length, 0))
@@ -512,9 +510,7 @@ func (m *leaseManager) setAwaitedMembersLocked(o *op.CommitSync, recovered []pro
 		return slices.ContainsFunc(recovered, func(t protocol.Target) bool { return t.Node.UUID == x.Node })
 	})
 	o.Unproven = len(pipeline) == 0 || len(awaited) > 0 // the stale members may have responded after all
-	if m.ns.FeatureLevel() >= feature.RecoveryMembers {
-		o.Awaited = awaited
-	}
+	o.Awaited = awaited
 	return o
 }
 

@@ -26,7 +26,6 @@ type rollbackImageKeeper struct {
 	ns     *namespace.State
 	// hasOption is Config.RollBackUpgrade.
 	hasOption bool
-	isPeer    bool // the NameNode is part of an HA cluster
 
 	lacking  atomic.Uint64 // the upgrade whose image the last sync found to be missing, or 0
 	status   atomic.Pointer[upgradeProgress]
@@ -55,7 +54,7 @@ type pendingRollbackImage struct {
 
 func newRollbackImageKeeper(cfg *Config, ns *namespace.State, nsMu sync.Locker) *rollbackImageKeeper {
 	k := &rollbackImageKeeper{images: cfg.rollbackImages(), log: cfg.Log, nsMu: nsMu, ns: ns, diskSlot: make(chan struct{}, 1)}
-	k.hasOption, k.isPeer = cfg.RollBackUpgrade, cfg.Group != nil
+	k.hasOption = cfg.RollBackUpgrade
 	k.status.Store(new(upgradeProgress))
 	return k
 }
@@ -161,11 +160,8 @@ func (k *rollbackImageKeeper) sync() error {
 	case status.current <= onDisk.Ended: // finalize was interrupted
 		k.lacking.Store(uint64(status.current))
 	case pending != nil && pending.view.TxID() == status.current:
-		v, save := pending.view, k.images.Save
-		if k.isPeer {
-			save = k.images.SaveAsPeer
-		}
-		if err := save(fsimage.Info{Cluster: cluster, TxID: v.TxID(), Digest: v.Digest()}, v.Sections()); err != nil {
+		v := pending.view
+		if err := k.images.Save(fsimage.Info{Cluster: cluster, TxID: v.TxID(), Digest: v.Digest()}, v.Sections()); err != nil {
 			k.lacking.Store(uint64(status.current))
 			return err
 		}
@@ -308,6 +304,9 @@ func loadRolledBackNamespace(images journal.RollbackImages, upgrade dfs.TxID) (*
 		err := ns.Restore(src)
 		return ns.Digest(), err
 	})
+	if err == nil {
+		err = ns.FeatureLevel().CheckNotTooOld()
+	}
 	if err == nil {
 		err = ns.RollBackUpgrade()
 	}

@@ -35,6 +35,10 @@ func (n *NameNode) FeatureLevel() feature.Level {
 	return n.ns.FeatureLevel()
 }
 
+// checkClusterNotTooOld fails if the cluster is below feature.Base. It must not run before the edit
+// log has been replayed, because the level may have risen since the fsimage was saved.
+func (n *NameNode) checkClusterNotTooOld() error { return n.FeatureLevel().CheckNotTooOld() }
+
 // checkFeatureLevel rejects an edit that the cluster's feature level does not include. The level
 // never falls, so the check still holds when the edit is logged.
 func (n *NameNode) checkFeatureLevel(o op.Op) error {

@@ -24,6 +24,7 @@ import (
 	"redoubt/internal/namenode/tokens"
 	"redoubt/internal/namenode/trash"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/security/kms"
 	"redoubt/internal/security/usergroups"
 	"redoubt/vfs"
@@ -62,7 +63,8 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 
 	n.ns = namespace.New(namespace.Options{
 		Owner: cfg.Superuser, Group: cfg.Supergroup, Mode: 0o755, Time: now.UnixMilli(), Seed: rand.Uint64(),
-		CacheLock: new(sync.Mutex),
+		CacheLock:    new(sync.Mutex),
+		FeatureLevel: feature.Base, // until a new Raft peer has received the namespace
 	})
 	n.rollbackImage = newRollbackImageKeeper(&cfg, n.ns, &n.nsMu)
 	n.diskSpace = journal.NewSpaceReclaimer(cfg.FS, cfg.Log, filesToDeleteOnFullDisk...)
@@ -186,6 +188,7 @@ func (n *NameNode) journalOptions() journal.Options {
 		Retain:             n.cfg.Durable.Retain,
 		FillChunk:          n.cfg.Durable.FillChunk,
 		Progress:           n.cfg.Durable.Startup.RecordLoadProgress,
+		CheckRecovered:     n.checkClusterNotTooOld,
 		DigestEvery:        n.cfg.Durable.DigestEvery,
 		IdleCheckInterval:  n.cfg.TickInterval,
 		SpaceReclaimer:     n.diskSpace,

@@ -159,9 +159,6 @@ func (s blockSource) IsLongerReplica(replica dfs.Block) bool {
 	return ok && u.IsLongerReplica(replica)
 }
 
-// FeatureLevel returns the cluster's feature level.
-func (s blockSource) FeatureLevel() feature.Level { return s.n.ns.FeatureLevel() }
-
 // PrefetchBlocks loads the metadata of the replicas' blocks into the CPU cache, to speed up the
 // lookups that follow. The result is meaningless.
 func (s blockSource) PrefetchBlocks(replicas []protocol.Replica) uint64 {

@@ -11,7 +11,6 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
@@ -115,7 +114,7 @@ func (n *NameNode) AcceptBlockLength(ctx context.Context, c *protocol.Caller, re
 			return nil, nil
 		case len(b.Longer) > 0 && b.Longer[0].Length > req.Restored:
 			return nil, dfs.Errorf(dfs.Other, "a longer replica of %s has just returned; run the command again", req.Block)
-		case len(b.Longer) == 0 && n.ns.FeatureLevel() >= feature.RecoveryMembers:
+		case len(b.Longer) == 0:
 			o.Recovery = u.RecoveryID
 		}
 		return o, nil

@@ -8,7 +8,6 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol/blockrecovery"
-	"redoubt/internal/protocol/feature"
 )
 
 // If lease recovery closes a file without proof of its length, a replica that returns later may
@@ -48,11 +47,10 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 }
 
 // listUnprotectedLongerReplicas returns the storages on which a copy of a block would destroy a
-// longer replica, because their DataNodes run Hadoop or a release that would not quarantine it.
-// Until the cluster's level rises, any DataNode may return to such a release.
+// longer replica, because their DataNodes run Hadoop, which would not quarantine it.
 func (m *Manager) listUnprotectedLongerReplicas(id dfs.BlockID) []*storage {
 	return slices.DeleteFunc(m.longer.storagesWithBlock(id), func(s *storage) bool {
-		return min(s.node.maxLevel, m.src.FeatureLevel()) >= feature.QuarantineReports
+		return !s.node.IsHadoop
 	})
 }
 

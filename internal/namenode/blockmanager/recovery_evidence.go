@@ -14,7 +14,7 @@ import (
 type LoggedBlock struct {
 	dfs.Block
 	// Pipeline lists the DataNodes that the block was being written to. It is nil for an imported
-	// file, and for an append below feature.RecoveryMembers.
+	// file, and for an append that was logged at feature level 3.
 	Pipeline    []blockrecovery.Member
 	Replication int  // the number of replicas that the block should have
 	Exact       bool // the block is committed or being truncated, so its length is final

@@ -40,8 +40,6 @@ type Source interface {
 	MayBelongToLostFile(id dfs.BlockID) bool
 	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
 	IsLongerReplica(replica dfs.Block) bool
-	// FeatureLevel returns the cluster's feature level.
-	FeatureLevel() feature.Level
 }
 
 // Reopening describes an append whose block still has its old generation stamp. The stamp then does

@@ -120,6 +120,11 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.opt.CheckRecovered != nil {
+		if err := s.opt.CheckRecovered(); err != nil {
+			return err
+		}
+	}
 	if err := s.adoptRecoveredRaftState(r, p); err != nil {
 		return err
 	}

@@ -51,6 +51,10 @@ type Options struct {
 	// Progress, if not nil, receives Open's progress, frequently and from several goroutines.
 	Progress func(Progress)
 
+	// CheckRecovered, if not nil, is called once the log has been replayed, before any file is
+	// changed. If it returns an error, opening fails with that error.
+	CheckRecovered func() error
+
 	// SpaceReclaimer, if not nil, deletes expendable files when a directory's disk fills up.
 	SpaceReclaimer *SpaceReclaimer
 

@@ -172,15 +172,6 @@ func (r RollbackImages) Save(info fsimage.Info, sections []dfs.Section) error {
 	})
 }
 
-// SaveAsPeer is Save for a Raft peer. Release 0.3.0 would take a plain image for that of a standalone
-// NameNode, and found a second group from it. If the image has a Raft position but no hard state next
-// to it, that release skips it and follows the other peers.
-func (r RollbackImages) SaveAsPeer(info fsimage.Info, sections []dfs.Section) error {
-	_ = r.removeFiles(func(f rollbackFile) bool { return f.name == hardStateFile }) // one failed directory must not stop Save
-	position := RaftPosition{Index: 1}
-	return r.Save(info, append(slices.Clip(sections), position.ImageSection()))
-}
-
 // Vote durably records a vote. It lasts until the upgrade ends, or ReplaceHardState is called.
 func (r RollbackImages) Vote(upgrade dfs.TxID, v RollbackVote) error {
 	return r.writeMarker(formatMarker(votedMarker, upgrade) + "_" + v.Group + "_" + url.QueryEscape(v.Founder))

@@ -26,7 +26,7 @@ import (
 // After an error the namespace has only an inaccessible root, so that it can still be queried.
 func (s *State) Restore(src dfs.SectionSource) error {
 	err := s.loadImage(src)
-	if err == nil && s.FeatureLevel() < feature.Base {
+	if err == nil && s.FeatureLevel() < feature.OldestReadable {
 		err = feature.TooOldError("the fsimage's feature level")
 	}
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 )
 
 // This file defines the records of an fsimage. Each type's encodeOrDecode method defines its format
@@ -166,9 +165,6 @@ func DecodeImageSection(name string, chunk []byte, fn func(record any) error) er
 		return dfs.Errorf(dfs.Corrupt, "namespace: unknown section %q", name)
 	}
 	for c.Remaining() > 0 && !c.Failed {
-		if name == SectionUnproven && listsRestoredReplicas(*c) {
-			return feature.WithdrawnError("an fsimage record that lists restored replicas")
-		}
 		r := readRecord()
 		if c.Failed {
 			break

@@ -94,10 +94,6 @@ func (u *UnprovenBlock) encodeOrDecode(c *op.Coder) {
 	}
 }
 
-// listsRestoredReplicas reports whether the next record of SectionUnproven has a withdrawn eighth
-// field. It reads from a copy of the decoder, and so consumes nothing.
-func listsRestoredReplicas(c op.Coder) bool { return c.EncodeOrDecodeArrayLen(0) == 8 }
-
 func (u *UnprovenBlock) digestHash() inode.SetHash {
 	recovery := inode.HashPipeline(uint64(u.RecoveryID), u.Awaited)
 	if u.Accepted {
@@ -254,7 +250,7 @@ func (s *State) loadUnprovenBlocks(src dfs.SectionSource) error {
 	return loadImageSections(src, func(r any) error {
 		u := r.(*UnprovenBlock)
 		if _, isRepeated := s.unproven.byID.Get(u.ID); isRepeated {
-			return feature.WithdrawnError("a second record of the unproven length of " + u.ID.String())
+			return inode.CorruptImageError("a second record of the unproven length of %s", u.ID)
 		}
 		s.unproven.put(*u)
 		return nil

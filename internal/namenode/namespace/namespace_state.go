@@ -50,7 +50,7 @@ type Options struct {
 	Group string   // the root's group; default "supergroup"
 	Mode  dfs.Mode // the root's mode; default 0755
 	Time  int64    // the root's modification time, in Unix ms
-	// FeatureLevel is the cluster's feature level; default feature.Base.
+	// FeatureLevel is the cluster's feature level; default feature.OldestReadable.
 	FeatureLevel feature.Level
 	// Seed randomizes the in-memory hash tables against deliberate name collisions. It affects no
 	// result or digest, and survives Restore.
@@ -73,7 +73,7 @@ func New(opt Options) *State {
 	opt.Group = cmp.Or(opt.Group, "supergroup")
 	opt.Mode = cmp.Or(opt.Mode, 0o755)
 	s.tree.Format(opt.Owner, opt.Group, opt.Mode, inode.ClampTimestamp(opt.Time))
-	s.raiseFeatureLevel(cmp.Or(opt.FeatureLevel, feature.Base))
+	s.raiseFeatureLevel(cmp.Or(opt.FeatureLevel, feature.OldestReadable))
 	return s
 }
 

@@ -7,35 +7,39 @@
 // docs/contributing/feature-levels.md explains how to add a level.
 package feature
 
-import "redoubt/dfs"
+import (
+	"fmt"
+
+	"redoubt/dfs"
+)
 
 // Level identifies a set of disk formats and messages. Each level includes all lower ones.
 type Level uint32
 
 const (
-	// Base is the lowest level that this software supports: that of release 0.3.0.
-	Base Level = 3
-	// ArrayReports adds healthy RAID-5 arrays, and the storage ID of each array, to heartbeats. An
-	// older NameNode ignores both, so DataNodes send them at every level.
-	ArrayReports Level = 4
-	// RecoveryMembers adds the pipelines of appends and truncates, the incarnations of a pipeline's
-	// members, and the members that an unproven length waits for.
-	RecoveryMembers Level = 4
+	// OldestReadable is the lowest level of an fsimage that can be loaded. A cluster at Base or
+	// above may still have such an image, followed by the edit that has raised the level.
+	OldestReadable Level = 3
+	// WriteAheadLogs adds the write-ahead log of a volume, whose VERSION file names this level.
+	WriteAheadLogs Level = 3
+
+	// Base is the lowest level at which a cluster can run: that of release 0.5.0.
+	Base Level = 5
+
+	// The next four features change what an edit does. Every running cluster has them, but an edit
+	// from before its upgrade must be replayed without them.
+
 	// ClosedLengths adds the length at which an append has reopened a block, and lets lease recovery
 	// shorten a block in snapshots.
 	ClosedLengths Level = 5
-	// QuarantineReports adds the reports of quarantined replicas. A DataNode keeps what an older
-	// NameNode does not answer for, so it sends them at every level.
-	QuarantineReports Level = 5
 	// RetainedPolicies makes a rename keep the storage policy if the destination has another
 	// redundancy scheme.
 	RetainedPolicies Level = 5
-	// PaddedAppends lets every client continue a block that follows a short one.
-	PaddedAppends = ClosedLengths
 	// SealedBlocks adds the blocks that must not grow while they are in the history window.
 	SealedBlocks Level = 5
 	// RollbackRecoveries makes the lease recovery after an upgrade's rollback keep longer replicas.
 	RollbackRecoveries Level = 5
+
 	// ArrayTails lets a RAID-5 array commit small writes through its metadata log.
 	ArrayTails Level = 7
 
@@ -54,22 +58,19 @@ func (l Level) Require(needed Level, what string) error {
 		"DataNodes, and run dfsadmin -rollingUpgrade finalize.", what, needed, l)
 }
 
-// TooOldError returns the dfs.IncorrectVersion error for data that is still in a format from before
-// release 0.3.0. The message begins with what, and says how to upgrade the data.
+// TooOldError returns the dfs.IncorrectVersion error for a cluster that is below Base. The message
+// begins with what, and says how to upgrade the cluster.
 func TooOldError(what string) error {
-	return dfs.Errorf(dfs.IncorrectVersion, "%s is from before release 0.3.0. The data was left unchanged. "+
-		"To upgrade it, build commit 44068d71 and start all servers with that build. Run dfsadmin "+
-		"-rollingUpgrade prepare and dfsadmin -rollingUpgrade finalize. Stop the servers with SIGTERM, "+
-		"and start and stop them once more, so that both saved checkpoints have the new format. "+
-		"See docs/guides/upgrade.md", what)
+	return dfs.Errorf(dfs.IncorrectVersion, "%s is from before release 0.5.0: upgrade the cluster "+
+		"with release 0.6.0 first, and finalize that upgrade (see docs/guides/upgrade.md)", what)
 }
 
-// WithdrawnError returns the dfs.IncorrectVersion error for a record that only unreleased builds
-// after 0.5.0 have written. The message begins with what.
-func WithdrawnError(what string) error {
-	return dfs.Errorf(dfs.IncorrectVersion, "%s was written by a development build after release "+
-		"0.5.0, and no release supports it. The data was left unchanged. Start the cluster with a "+
-		"build of commit f95951810, and copy its files to a new cluster with fs backup", what)
+// CheckNotTooOld returns a TooOldError if a cluster at level l is below Base.
+func (l Level) CheckNotTooOld() error {
+	if l >= Base {
+		return nil
+	}
+	return TooOldError(fmt.Sprintf("the cluster's feature level %d", l))
 }
 
 // CheckSupported returns a dfs.IncorrectVersion error if software that supports the levels up to

@@ -90,7 +90,7 @@ func (n *dataNode) serve(ctx context.Context, nn *control.NameNodeClient) {
 		}
 		if n.mustRegister.Swap(false) || !registered {
 			_, err := nn.Register(ctx, &control.RegisterRequest{Node: n.id, Cluster: c.identity, Storages: n.storages,
-				MaxLevel: feature.Latest, SupportsMove: true, SupportsVerify: true})
+				MaxLevel: feature.Latest})
 			if registered = err == nil; registered {
 				c.tasks.Go(func() { n.sendFullReport(ctx, nn, 0) })
 			}

@@ -87,8 +87,7 @@ type HandshakeReply struct {
 	// ClientAddress is the RPC address that the NameNode names in WebHDFS redirects. Its host is
 	// unspecified if the NameNode listens on all addresses.
 	ClientAddress string
-	// MaxLevel is the highest feature level that the NameNode supports. Releases up to 0.3.0 leave
-	// it 0, and their clusters may be below feature.Base.
+	// MaxLevel is the highest feature level that the NameNode supports.
 	MaxLevel feature.Level
 }
 
@@ -106,12 +105,12 @@ type RegisterRequest struct {
 	ServedEpoch  uint64
 	TxIDEpoch    uint64
 	TxID         dfs.TxID
-	SupportsMove bool // always !IsHadoop; only NameNodes of 0.4.0 read it
+	SupportsMove bool // unused; it keeps the positions of the later fields
 	// IsHadoop marks a Hadoop DataNode, which speaks HDFS's protocol and cannot take part in
 	// Redoubt's RAID-5 parity groups.
 	IsHadoop       bool
 	Data           DataSecurity  // data transfer security settings; unset for a Hadoop DataNode
-	SupportsVerify bool          // like SupportsMove
+	SupportsVerify bool          // unused, like SupportsMove
 	MaxLevel       feature.Level // the highest feature level that the DataNode supports
 	Number         uint64        // the registration's blockreport.Order.Number
 	Incarnation    uint64        // see blockrecovery.Member; 0 for a Hadoop DataNode

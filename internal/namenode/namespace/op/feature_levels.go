@@ -3,25 +3,26 @@ package op
 import "redoubt/internal/protocol/feature"
 
 // recordLevels holds the feature level of each record version of each kind, starting with version
-// 1. A record that is not listed can be neither logged nor decoded.
+// 1. Records from before feature.Base count as part of that level. A record that is not listed can
+// be neither logged nor decoded.
 var recordLevels = [KindCount][]feature.Level{
 	KindMkdirs:        {feature.Base},
 	KindCreate:        {feature.Base, feature.Base, feature.Base},
-	KindAddBlock:      {feature.Base, feature.Base, feature.RecoveryMembers},
+	KindAddBlock:      {feature.Base, feature.Base, feature.Base},
 	KindAbandonBlock:  {feature.Base},
-	KindUpdateBlocks:  {feature.Base, feature.Base, feature.RecoveryMembers},
+	KindUpdateBlocks:  {feature.Base, feature.Base, feature.Base},
 	KindClose:         {feature.Base},
-	KindAppend:        {feature.Base, feature.RecoveryMembers},
+	KindAppend:        {feature.Base, feature.Base},
 	KindDelete:        {feature.Base},
 	KindRename:        {feature.Base, feature.Base},
 	KindConcat:        {feature.Base},
-	KindTruncate:      {feature.Base, feature.RecoveryMembers},
+	KindTruncate:      {feature.Base, feature.Base},
 	KindSetAttr:       {feature.Base, feature.Base, feature.Base},
 	KindSetACL:        {feature.Base},
 	KindSetXAttr:      {feature.Base, feature.Base, feature.Base},
 	KindNextStamp:     {feature.Base},
 	KindReassignLease: {feature.Base},
-	KindCommitSync:    {feature.Base, feature.Base, feature.RecoveryMembers},
+	KindCommitSync:    {feature.Base, feature.Base, feature.Base},
 	KindDirSnapshot:   {feature.Base, feature.Base, feature.Base},
 	KindParityGroup:   {feature.Base, feature.Base},
 	KindECPolicy:      {feature.Base},
@@ -32,7 +33,7 @@ var recordLevels = [KindCount][]feature.Level{
 	KindReserveBlocks: {feature.Base},
 	KindCreateClosed:  {feature.Base},
 	KindBeginRecovery: {feature.Base},
-	KindAcceptLength:  {feature.Base, feature.RecoveryMembers},
+	KindAcceptLength:  {feature.Base, feature.Base},
 }
 
 // RecordLevel returns the feature level that introduced a record version of a kind, or 0 if there

@@ -3,7 +3,6 @@ package op
 import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 )
 
 // Record versions. An op has opVersion unless it uses a newer feature, so that older software
@@ -241,8 +240,6 @@ func decodeKindAndVersion(c *Coder) (Kind, error) {
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: unknown op kind %d", kind)
 	case kind == KindSymlink || kind == KindCache:
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: op %s is not supported by this version", kind)
-	case kind == KindAcceptLength && c.Version == recoveryVersion+1:
-		return 0, feature.WithdrawnError("an edit that lists restored replicas")
 	case RecordLevel(kind, c.Version) == 0:
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: unsupported version %d of op %s", c.Version, kind)
 	case n != headFieldCount+recordFieldCount(kind, c.Version):
