@@ -15,7 +15,6 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -163,7 +162,6 @@ func TestMissingReplicaProvesNothingAfterVolumeChange(t *testing.T) {
 func TestMemberWithoutReplicaLeavesLengthUnprovenUnlessItHasLostNothing(t *testing.T) {
 	_, nodes := startCluster(t, 1)
 	n := nodes[0]
-	require.NoError(t, n.raiseFeatureLevel(&control.HeartbeatReply{Level: feature.Latest}))
 	self := func(*protocol.Target) control.DataNode { return n.DataNode }
 	for _, incarnation := range []uint64{0, n.incarnation.Load()} {
 		cmd := protocol.Command{

@@ -54,10 +54,19 @@ func TestVolumesAreNotOpenedForUnsupportedNameNode(t *testing.T) {
 		require.NoError(t, err)
 		defer dn.Close()
 		<-dn.ctx.Done()
-		require.ErrorContains(t, context.Cause(dn.ctx), "commit 44068d71")
+		require.ErrorContains(t, context.Cause(dn.ctx), "release 0.6.0 first")
 		_, err = disk.Stat("/d1/current")
 		require.ErrorIs(t, err, fs.ErrNotExist)
 	})
+}
+
+func TestDataNodeRefusesClusterBelowBaseLevel(t *testing.T) {
+	dn := &DataNode{cfg: Config{MaxFeatureLevel: feature.Latest}}
+	reply := &control.HeartbeatReply{Level: feature.Base - 1}
+	require.NoError(t, dn.raiseFeatureLevel(reply), "a standby may be behind")
+
+	reply.Active = true
+	require.ErrorContains(t, dn.raiseFeatureLevel(reply), "release 0.6.0 first")
 }
 
 func TestDataNodeRefusesClusterAtHigherLevel(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
-	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/node"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
@@ -27,8 +26,7 @@ func runUpgradeStep(t *testing.T, cl *client.Client, action client.RollingAction
 	})
 }
 
-// A new leader must not log what its followers cannot apply, and the level rises only when no
-// NameNode and no DataNode is old.
+// The level rises only when no NameNode and no DataNode is old.
 func TestFeatureLevelWaitsForAllServers(t *testing.T) {
 	long.SkipIfSampling(t)
 	t.Parallel()
@@ -52,33 +50,34 @@ func TestFeatureLevelWaitsForAllServers(t *testing.T) {
 			return true
 		})
 	}
-	const refusal = "needs feature level 4, but the cluster is at level 3"
-	logNewEdit := func() (err error) {
+	readLevel := func() (level feature.Level) {
 		eventually(t, "a NameNode is active", func() bool {
-			_, err = c.NameNode().Propose(ctx, &op.AcceptLength{Block: 1, Recovery: 1})
-			return !dfs.Is(err, dfs.Standby)
+			n := c.NameNode()
+			err := n.ConfirmActive(ctx)
+			level = n.FeatureLevel()
+			return err == nil
 		})
-		return err
+		return level
 	}
 
 	runUpgradeStep(t, cl, client.RollingPrepare)
 	install(feature.Latest, c.NameNodeHandle(0), c.DataNodeHandle(0))
 	eventually(t, "the new NameNode leads", func() bool { return c.NameNodeAt(0).TransitionToActive(ctx) == nil })
-	require.ErrorContains(t, logNewEdit(), refusal)
+	require.Equal(t, feature.Base, readLevel())
 	runUpgradeStep(t, cl, client.RollingFinalize)
-	require.ErrorContains(t, logNewEdit(), refusal, "two NameNodes are old")
+	require.Equal(t, feature.Base, readLevel(), "two NameNodes are old")
 
 	runUpgradeStep(t, cl, client.RollingPrepare)
 	install(feature.Base, c.DataNodeHandle(0))
 	install(feature.Latest, c.NameNodeHandle(0), c.NameNodeHandle(1), c.NameNodeHandle(2))
 	runUpgradeStep(t, cl, client.RollingFinalize)
-	require.ErrorContains(t, logNewEdit(), refusal, "the DataNode is old")
+	require.Equal(t, feature.Base, readLevel(), "the DataNode is old")
 
 	runUpgradeStep(t, cl, client.RollingPrepare)
 	install(feature.Latest, c.DataNodeHandle(0), c.NameNodeHandle(0), c.NameNodeHandle(1), c.NameNodeHandle(2))
-	require.ErrorContains(t, logNewEdit(), refusal, "the upgrade is not finalized")
+	require.Equal(t, feature.Base, readLevel(), "the upgrade is not finalized")
 	runUpgradeStep(t, cl, client.RollingFinalize)
-	require.False(t, dfs.Is(logNewEdit(), dfs.Unsupported))
+	require.Equal(t, feature.Latest, readLevel())
 	eventually(t, "the DataNode learns the level", func() bool {
 		return c.DataNode(0).DataNode().FeatureLevel() == feature.Latest
 	})

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 	"redoubt/vfs"
 )
 
@@ -29,7 +30,7 @@ func TestManyFiles(t *testing.T) {
 	if dir == "" {
 		dir = t.TempDir()
 	}
-	state := namespace.New(namespace.Options{Mode: 0o755, Time: time.Now().UnixMilli()})
+	state := namespace.New(namespace.Options{Mode: 0o755, Time: time.Now().UnixMilli(), FeatureLevel: feature.Latest})
 	rec := []byte(nil)
 	do := func(o op.Op) any {
 		rec = op.Encode(rec[:0], o)

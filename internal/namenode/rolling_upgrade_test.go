@@ -16,8 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/fsimage"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/protocol"
@@ -54,7 +56,7 @@ func TestUpgradeAndSafeMode(t *testing.T) {
 func TestOldSoftwareRefusesHigherLevel(t *testing.T) {
 	tc := newTestCluster(t, 0, func(c *Config) { c.MaxFeatureLevel = feature.Base })
 	_, err := tc.Register(ctx, &control.RegisterRequest{MaxLevel: feature.Base - 1})
-	require.ErrorContains(t, err, "this DataNode supports only levels up to 2")
+	require.ErrorContains(t, err, "this DataNode supports only levels up to 4")
 	old := tc.cfg
 	tc.cfg.MaxFeatureLevel = feature.Latest
 	tc.restart()
@@ -63,39 +65,90 @@ func TestOldSoftwareRefusesHigherLevel(t *testing.T) {
 	_, _, err = tc.FinalizeUpgrade(ctx, asUser("root"))
 	require.NoError(t, err)
 	_, err = tc.Register(ctx, &control.RegisterRequest{MaxLevel: feature.Base})
-	require.ErrorContains(t, err, "this DataNode supports only levels up to 3")
+	require.ErrorContains(t, err, "this DataNode supports only levels up to 5")
 
 	levelInLog := tc.fs.CrashClone(vfs.Choice{})
 	tc.stop() // saves the level in an image
 	for _, old.FS = range []vfs.FS{levelInLog, tc.fs} {
 		_, err = Start(ctx, old)
-		require.ErrorContains(t, err, "this NameNode supports only levels up to 3")
+		require.ErrorContains(t, err, "this NameNode supports only levels up to 5")
 		require.False(t, dfs.Is(err, dfs.Corrupt))
 	}
 }
 
-func TestNamespaceAtUnsupportedLevelIsRefusedUnchanged(t *testing.T) {
+// bareNamespace is a state machine without a NameNode, so it accepts edits at any feature level.
+type bareNamespace struct{ *namespace.State }
+
+func (m bareNamespace) Snapshot() journal.Snapshot {
+	return &privateCheckpointView{m.NewCheckpointView(), m.State}
+}
+
+// writeOldNameDirs returns the configuration of a stopped NameNode whose only fsimage is at the
+// given level, and whose edit log has the given steps of an upgrade.
+func writeOldNameDirs(t *testing.T, level feature.Level, steps ...op.Upgrade) Config {
 	tc := newTestCluster(t, 0)
 	tc.stop()
 	cfg := tc.cfg
 	cfg.FS = vfs.NewMem()
-	_, err := FormatAtLevel(cfg.FS, cfg.NameDirs, feature.Base-1)
+	cluster, err := FormatAtLevel(cfg.FS, cfg.NameDirs, level)
 	require.NoError(t, err)
-	readFiles := func() map[string][]byte {
-		dir, files := cfg.NameDirs[0]+"/current/", map[string][]byte{}
-		entries, err := cfg.FS.ReadDir(dir)
+
+	ns := bareNamespace{namespace.New(namespace.Options{})}
+	j, err := journal.Open(ctx, journal.Options{
+		FS: cfg.FS, Dirs: cfg.NameDirs, Machine: ns, Lock: new(sync.Mutex), NoFinalCheckpoint: true,
+	})
+	require.NoError(t, err)
+	for _, step := range steps {
+		_, txid, err := j.Propose(ctx, op.Encode(nil, &step))
 		require.NoError(t, err)
-		for _, e := range entries {
-			files[e.Name], err = vfs.ReadFile(cfg.FS, dir+e.Name, 1<<20)
-			require.NoError(t, err)
+		if step.Action == op.UpgradePrepare {
+			view := ns.Snapshot()
+			info := fsimage.Info{Cluster: cluster, TxID: txid, Digest: view.Digest()}
+			require.NoError(t, cfg.rollbackImages().Save(info, view.Sections()))
+			view.Release()
 		}
-		return files
 	}
-	before := readFiles()
-	_, err = Start(ctx, cfg)
-	require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
-	require.ErrorContains(t, err, "commit 44068d71")
-	require.Equal(t, before, readFiles())
+	require.NoError(t, j.Close())
+	return cfg
+}
+
+func TestClusterBelowBaseLevelIsRefusedUnchanged(t *testing.T) {
+	for level := feature.OldestReadable; level < feature.Base; level++ {
+		cfg := writeOldNameDirs(t, level, op.Upgrade{Action: op.UpgradePrepare})
+		readFiles := func() map[string][]byte {
+			files := map[string][]byte{}
+			for _, dir := range []string{cfg.NameDirs[0] + "/current/", cfg.NameDirs[0] + "/rollback/"} {
+				entries, err := cfg.FS.ReadDir(dir)
+				require.NoError(t, err)
+				for _, e := range entries {
+					files[dir+e.Name], err = vfs.ReadFile(cfg.FS, dir+e.Name, 4<<20)
+					require.NoError(t, err)
+				}
+			}
+			return files
+		}
+
+		before := readFiles()
+		for _, cfg.RollBackUpgrade = range []bool{false, true} {
+			_, err := Start(ctx, cfg)
+			require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
+			require.ErrorContains(t, err, "upgrade the cluster with release 0.6.0 first")
+			require.Equal(t, before, readFiles())
+		}
+	}
+}
+
+func TestImageBelowBaseLevelIsLoadedIfTheLogRaisesTheLevel(t *testing.T) {
+	for level := feature.OldestReadable; level < feature.Base; level++ {
+		cfg := writeOldNameDirs(t, level,
+			op.Upgrade{Action: op.UpgradePrepare},
+			op.Upgrade{Action: op.UpgradeFinalize, Level: feature.Base})
+
+		n, err := Start(ctx, cfg)
+		require.NoError(t, err)
+		require.Equal(t, feature.Base, n.FeatureLevel())
+		require.NoError(t, n.Close())
+	}
 }
 
 func TestImportIsNotRolledBackByNameNode(t *testing.T) {
@@ -315,26 +368,6 @@ func runRollbackTest(t *testing.T, test func(tc *testCluster, group *haTestClust
 func (c *haTestCluster) inspectRollbackFiles(peer *haPeer) journal.RollbackStatus {
 	cfg := c.peerConfig(peer)
 	return cfg.rollbackImages().Inspect()
-}
-
-// Release 0.3.0 founds a Raft group from a rollback image without a Raft position, and rewinds Raft
-// to one that has a hard state next to it.
-func TestPreviousReleaseSkipsRollbackImageOfPeer(t *testing.T) {
-	runHATest(t, 0, func(tc *testCluster) {
-		cfg := tc.haCluster.peerConfig(tc.haCluster.peers[0])
-		dir := cfg.NameDirs[0] + "/rollback"
-		require.NoError(tc.t, cfg.FS.MkdirAll(dir))
-		require.NoError(tc.t, cfg.FS.Publish(dir+"/vote", func(io.Writer) error { return nil }))
-		require.True(tc.t, tc.haCluster.tryUpgradeStep("prepare"))
-		_, err := cfg.FS.Stat(dir + "/vote")
-		require.Error(tc.t, err)
-		var position journal.RaftPosition
-		_, err = cfg.rollbackImages().Load(tc.UpgradeState().TxID, func(src dfs.SectionSource) (dfs.Digest, error) {
-			return dfs.Digest{}, errors.Join(src.Chunks(journal.GroupSection, position.Decode), io.EOF)
-		})
-		require.ErrorIs(tc.t, err, io.EOF)
-		require.NotZero(tc.t, position.Index)
-	})
 }
 
 // Peers without an image vote for one that has it, instead of continuing in the old group.

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 )
@@ -122,7 +123,7 @@ func (s *snapshotScenario) runSteps() error {
 // in flight.
 func TestSnapshotsSurviveCrashes(t *testing.T) {
 	format := func(fs vfs.FS) error {
-		root := namespace.New(namespace.Options{Mode: 0o755, Time: 1})
+		root := namespace.New(namespace.Options{Mode: 0o755, Time: 1, FeatureLevel: feature.Latest})
 		return journal.FormatWithInitialState(
 			fs,
 			[]string{"/name"},

@@ -2,6 +2,7 @@ package namenode
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -13,7 +14,6 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/control"
 )
@@ -141,21 +141,19 @@ func TestLengthStaysUnprovenUntilTheMemberHasReportedItsVolume(t *testing.T) {
 }
 
 func TestOnlyAnOperatorGivesUpALongerReplica(t *testing.T) {
-	for _, level := range []feature.Level{feature.RecoveryMembers - 1, feature.RecoveryMembers} {
-		runClusterTest(t, func(t *testing.T, r *testCluster) {
-			absent, b := r.closeWithoutLastDataNode()
-			b.Length++
-			r.rejoin(absent, b)
-			require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
-			req := &control.AcceptBlockLengthRequest{Block: b.ID, Restored: b.Length - 1}
-			_, err := r.AcceptBlockLength(ctx, asUser("root"), req)
-			require.ErrorContains(t, err, "a longer replica")
-			req.Restored++
-			_, err = r.AcceptBlockLength(ctx, asUser("root"), req)
-			require.NoError(t, err)
-			require.Empty(t, r.findUnprovenRemedy())
-		}, func(c *Config) { c.MaxFeatureLevel = level })
-	}
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		absent, b := r.closeWithoutLastDataNode()
+		b.Length++
+		r.rejoin(absent, b)
+		require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
+		req := &control.AcceptBlockLengthRequest{Block: b.ID, Restored: b.Length - 1}
+		_, err := r.AcceptBlockLength(ctx, asUser("root"), req)
+		require.ErrorContains(t, err, "a longer replica")
+		req.Restored++
+		_, err = r.AcceptBlockLength(ctx, asUser("root"), req)
+		require.NoError(t, err)
+		require.Empty(t, r.findUnprovenRemedy())
+	})
 }
 
 // A member reports a longer replica while the block is open, and then misses the recovery.
@@ -185,8 +183,14 @@ func TestRecoveryAfterUpgradeRollbackKeepsAReportedLongerReplica(t *testing.T) {
 	})
 }
 
-// Release 0.3.0 did not log whom a length waits for.
+// An upgraded cluster may have records from feature level 3, which omit whom a length waits for.
 func TestOperatorAcceptsLengthWhoseMembersAreUnknown(t *testing.T) {
+	omitMembers := func(ctx context.Context, o op.Op, commit CommitFunc) (any, error) {
+		if recovery, ok := o.(*op.CommitSync); ok {
+			recovery.Awaited = nil
+		}
+		return commit(ctx, o)
+	}
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		absent, b := r.closeWithoutLastDataNode()
 		r.rejoin(absent, b)
@@ -195,7 +199,7 @@ func TestOperatorAcceptsLengthWhoseMembersAreUnknown(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, awaited)
 		require.Empty(t, r.findUnprovenRemedy())
-	}, func(c *Config) { c.MaxFeatureLevel = feature.RecoveryMembers - 1 })
+	}, func(c *Config) { c.InterceptEdit = omitMembers })
 }
 
 func TestAppendAndTruncateLogTheirPipeline(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 )
 
 // testCluster is a fake namespace and fake DataNodes. It holds the ground truth against which the
@@ -96,7 +95,6 @@ func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
 
 func (retainsNothing) Reopening(dfs.BlockID) Reopening { return Reopening{} }
 func (retainsNothing) IsLongerReplica(dfs.Block) bool  { return false }
-func (retainsNothing) FeatureLevel() feature.Level     { return feature.Latest }
 
 const testBlock = 1 << 20
 

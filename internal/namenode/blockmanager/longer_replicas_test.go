@@ -8,7 +8,6 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
-	"redoubt/internal/protocol/feature"
 )
 
 // sourceWithUnprovenBlock is a namespace in which the length of one block is unproven.
@@ -21,28 +20,16 @@ func (s sourceWithUnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 	return r.ID == s.block.ID && r.GenStamp < s.block.GenStamp && r.Length > s.block.Length
 }
 
-type sourceAtLevel struct {
-	Source
-	level feature.Level
-}
-
-func (s sourceAtLevel) FeatureLevel() feature.Level { return s.level }
-
 func TestRepairDisplacesALongerReplicaOnlyIfItsDataNodeKeepsIt(t *testing.T) {
-	const needed = feature.QuarantineReports
-	for name, c := range map[string]struct {
-		node, cluster feature.Level
-		isDisplaced   bool
-	}{
-		"Hadoop's DataNode":   {0, needed, false},
-		"unfinalized upgrade": {needed, needed - 1, false},
-		"finalized upgrade":   {needed, needed, true},
+	for name, c := range map[string]struct{ isHadoop, isDisplaced bool }{
+		"Hadoop's DataNode":  {isHadoop: true},
+		"Redoubt's DataNode": {isDisplaced: true},
 	} {
 		w := newCluster(t, 2)
 		w.genStamp++
 		b := w.createBlockOn(w.nodes[0])
-		w.m.registry.nodes["uuid-1"].maxLevel = c.node
-		w.m.src.Source = sourceWithUnprovenBlock{sourceAtLevel{w.m.src.Source, c.cluster}, b}
+		w.m.registry.nodes["uuid-1"].IsHadoop = c.isHadoop
+		w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
 		w.reportReplica(w.nodes[1].target(0), b, dfs.ReplicaRWR, -1, b.Length+1)
 		require.Equal(t, c.isDisplaced, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil, name)
 		w.ignoreCommands = true

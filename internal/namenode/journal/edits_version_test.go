@@ -36,7 +36,7 @@ func TestDirOfUnsupportedReleaseIsRefusedUnchanged(t *testing.T) {
 		for _, err := range []error{openErr, inspectErr, RejectIncompatibleDirs(mem, dirs, nil)} {
 			require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
 			require.ErrorContains(t, err, "/a/current/VERSION")
-			require.ErrorContains(t, err, "commit 44068d71")
+			require.ErrorContains(t, err, "release 0.6.0 first")
 		}
 		require.Equal(t, before, readAllFiles(t, mem, "/a"))
 	}

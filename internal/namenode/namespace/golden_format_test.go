@@ -44,8 +44,12 @@ const (
 )
 
 func goldenDirForOp(o op.Op) string {
+	versionWithMembers := map[op.Kind]uint8{
+		op.KindAddBlock: 3, op.KindUpdateBlocks: 3, op.KindCommitSync: 3,
+		op.KindAppend: 2, op.KindTruncate: 2, op.KindAcceptLength: 2,
+	}
 	switch {
-	case op.RequiredLevel(o) == feature.RecoveryMembers:
+	case op.RecordVersion(o) == versionWithMembers[o.Kind()]:
 		return goldenMembers
 	case op.RecordVersion(o) == 3 && o.Kind() == op.KindDirSnapshot:
 		return goldenWindow
@@ -410,38 +414,17 @@ func checkGoldenImageLoads(t *testing.T, dir string, h *testNamespace) *State {
 	return loadGoldenImage(t, compareGoldenImage(t, g, h), h)
 }
 
-func TestImageFromBeforeBaseLevelIsNotCalledCorrupt(t *testing.T) {
+func TestImageBelowOldestReadableLevelIsNotCalledCorrupt(t *testing.T) {
 	oldFormat := New(Options{}).NewCheckpointView()
 	oldFormat.meta.Version = imageVersion - 1
 	for _, view := range []*CheckpointView{
 		oldFormat,
-		New(Options{FeatureLevel: feature.Base - 1}).NewCheckpointView(),
+		New(Options{FeatureLevel: feature.OldestReadable - 1}).NewCheckpointView(),
 		removeFeatureLevel(New(Options{})).NewCheckpointView(),
 	} {
 		err := New(Options{}).Restore(saveToMemImage(t, view))
 		require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
-		require.ErrorContains(t, err, "commit 44068d71")
-	}
-}
-
-// A corrupt file would be quarantined, whereas dfs.IncorrectVersion leaves the directory unchanged.
-func TestWithdrawnRecordsAreNotCalledCorrupt(t *testing.T) {
-	const (
-		accepted = "97ce40000001cd40020064cd03e9cd03ea90"
-		restored = "98ce40000001cd400200ccc8cd03eacd03ec909193ce40000001cd03ebcd0136"
-		edit     = "981e03cf0000018bcfe5687b92c41001020300000000000000000000000000fbcf8000000000000000" +
-			"ce80000000059193ce80000000ce00011170cf0000010000000000"
-	)
-	loadUnproven := func(records string) error {
-		img := saveToMemImage(t, New(Options{}).NewCheckpointView())
-		img.chunks[SectionUnproven] = [][]byte{mustDecodeHex(t, records)}
-		return New(Options{}).Restore(img)
-	}
-
-	_, editErr := New(Options{}).Apply(1, mustDecodeHex(t, edit))
-	for _, err := range []error{editErr, loadUnproven(restored), loadUnproven(accepted + accepted)} {
-		require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
-		require.ErrorContains(t, err, "commit f95951810")
+		require.ErrorContains(t, err, "release 0.6.0 first")
 	}
 }
 

@@ -104,7 +104,7 @@ func TestSecondUnprovenRecoveryStillAwaitsTheMembersOfTheFirst(t *testing.T) {
 	}
 }
 
-// NameNodes of 0.4.0 replay the same edits at their feature level, and must reach the same state.
+// An edit that was logged at a lower feature level must be replayed as it was applied then.
 func TestRecoveryAfterRollbackIsRecordedOnlyAtItsFeatureLevel(t *testing.T) {
 	for _, level := range []feature.Level{feature.RollbackRecoveries - 1, feature.RollbackRecoveries} {
 		h := newTestNamespace(t)

@@ -25,7 +25,7 @@ func TestUpgradeMatchesSavedTreeCopies(t *testing.T) {
 			expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
 		x.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
 		x.mustApply(&op.Upgrade{Action: op.UpgradeFinalize,
-			Level: rapid.SampledFrom([]feature.Level{feature.Base, feature.Latest}).Draw(rt, "level")})
+			Level: rapid.SampledFrom([]feature.Level{feature.OldestReadable, feature.Base, feature.Latest}).Draw(rt, "level")})
 		x.mkdir("/b")
 		x.writeFile("/a/b/c", 1<<20+3)
 		x.mustApply(&op.AddBlock{File: x.createOpenFile("/b/a", "w"), Holder: "w"})

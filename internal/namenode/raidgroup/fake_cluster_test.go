@@ -11,7 +11,6 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 )
 
 // fakeCluster simulates a namespace and DataNodes with maps. It is the ground truth against which
@@ -202,4 +201,3 @@ func (retainsNothing) RetainsUnknownBlock(dfs.BlockID) bool { return false }
 func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
 
 func (retainsNothing) IsLongerReplica(dfs.Block) bool { return false }
-func (retainsNothing) FeatureLevel() feature.Level    { return feature.Latest }

@@ -82,7 +82,7 @@ func BenchmarkConsolePages(b *testing.B) {
 
 // formatLargeNamespace formats a name directory with n single-block files and returns their blocks.
 func formatLargeNamespace(b *testing.B, dir string, n int) []dfs.Block {
-	s := namespace.New(namespace.Options{Mode: 0o755, Time: 1})
+	s := namespace.New(namespace.Options{Mode: 0o755, Time: 1, FeatureLevel: feature.Latest})
 	var buf []byte
 	var tx dfs.TxID
 	apply := func(o op.Op) any {

@@ -127,8 +127,6 @@ func (s *namespace) IsGenStampAllocated(stamp dfs.GenStamp) bool {
 
 func (*namespace) Reopening(dfs.BlockID) blockmanager.Reopening { return blockmanager.Reopening{} }
 
-func (*namespace) FeatureLevel() feature.Level { return feature.Latest }
-
 func (s *namespace) IsLongerReplica(r dfs.Block) bool {
 	return s.unproven && r.GenStamp < genStamp(s.stamp) && r.Length > int64(s.length)
 }

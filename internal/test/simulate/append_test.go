@@ -116,19 +116,6 @@ func TestLeaseRecoveryKeepsPaddedAppend(t *testing.T) {
 	})
 }
 
-func TestAppendIsNotPaddedAtOldFeatureLevel(t *testing.T) {
-	runRecoveryTest(t, "", Config{Datanodes: 3, OldRelease: true}, func(s *recoveryFixture) {
-		s.concatShortBlocks()
-		for range 12 {
-			s.appendRecord()
-		}
-		s.requireBlockCount(2)
-		s.holderPrefix = hadoopHolderPrefix
-		s.appendRecord()
-		s.requireBlockCount(3)
-	})
-}
-
 func TestAppendsUnderRAID5CopyNothing(t *testing.T) {
 	long.SkipIfSampling(t)
 	runWithBothClients(t, "", withDefaultTimers(5, 3), func(s *recoveryFixture) {

@@ -59,10 +59,9 @@ func (f *recoveryFixture) restartFromCheckpoint() {
 func TestLossOfFlushedBytesLeavesFileReadable(t *testing.T) {
 	long.SkipIfSampling(t)
 	for name, cfg := range map[string]Config{
-		"volumes":           {Datanodes: 3},
-		"arrays":            {Datanodes: 3, ArrayDisks: 3},
-		"HA":                {Datanodes: 3, NameNodes: 3},
-		"old feature level": {Datanodes: 3, OldRelease: true},
+		"volumes": {Datanodes: 3},
+		"arrays":  {Datanodes: 3, ArrayDisks: 3},
+		"HA":      {Datanodes: 3, NameNodes: 3},
 	} {
 		runFlushTests(t, name, cfg, func(s *recoveryFixture) {
 			require.NoError(s.t, s.NameNode().CreateRestorePoint(s.ctx, fsckCaller, "p"))

@@ -16,8 +16,8 @@ import (
 	"redoubt/internal/test/testbin"
 )
 
-// oldestRelease is release 0.3.0, the oldest whose clusters can be upgraded directly.
-const oldestRelease = "3d973ef8a6c8e3d297f48eeb3b7027f7d5fb1046"
+// oldestRelease is release 0.5.0, the oldest whose clusters can be upgraded directly.
+const oldestRelease = "cfbddc31449068eefdd8aacf51863585d7f80322"
 
 // The test follows the upgrade guide with every redundancy scheme and every kind of metadata.
 func TestUpgradeFromOldestReleaseKeepsAllData(t *testing.T) {

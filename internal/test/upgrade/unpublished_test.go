@@ -23,10 +23,10 @@ import (
 )
 
 const (
-	// unsupportedRelease is release 0.2.0, whose clusters are at feature level 2.
-	unsupportedRelease = "d8aeaded7d3a5cccb31e1193c7f05f5467f85a23"
-	// upgradingCommit is the commit that feature.TooOldError names.
-	upgradingCommit = "44068d71"
+	// unsupportedRelease is release 0.3.0, whose clusters are at feature.OldestReadable.
+	unsupportedRelease = "3d973ef8a6c8e3d297f48eeb3b7027f7d5fb1046"
+	// upgradingRelease is release 0.6.0, which feature.TooOldError names.
+	upgradingRelease = "5ab69a2e876572b7518603838ef69a60b9f2b5c4"
 )
 
 // writeSampleFiles writes empty, small and multi-block files under each redundancy scheme.
@@ -104,7 +104,7 @@ func (c *cluster) requireRefusal(s *process.Server, bin string, args ...string) 
 	ctx, cancel := context.WithTimeout(c.t.Context(), stepTimeout)
 	defer cancel()
 	s.Programs = bin
-	require.ErrorContains(c.t, s.Run(ctx, args...), "build commit "+upgradingCommit)
+	require.ErrorContains(c.t, s.Run(ctx, args...), "release 0.6.0 first")
 	require.NoError(c.t, ctx.Err(), "the server must exit by itself")
 	require.Equal(c.t, before, readFiles(c.t, s.Dir))
 }
@@ -114,20 +114,19 @@ func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 	skipUnlessAll(t)
 	current := t.TempDir()
 	testbin.InstallBinaries(t, current, "namenode", "datanode")
-	old, upgrading := buildRevision(t, unsupportedRelease), buildRevision(t, upgradingCommit)
+	old, upgrading := buildRevision(t, unsupportedRelease), buildRevision(t, upgradingRelease)
 	for name, nameNodes := range map[string]int{"standalone": 1, "HA": 3} {
 		t.Run(name, func(t *testing.T) {
 			c := startCluster(t, old, nameNodes)
 			c.writeSampleFiles("/old")
 			before := c.describeTree("/")
+			require.NoError(t, c.DataNodes[0].Terminate())
+			c.requireRefusal(c.DataNodes[0], current, "run")
 			c.terminateAll()
 			c.requireRefusal(c.NameNodes[0], current, "run")
-			c.requireRefusal(c.NameNodes[0], current, "recover")
 
 			c.startAll(upgrading)
 			c.runStep(client.RollingPrepare)
-			require.NoError(t, c.DataNodes[0].Terminate())
-			c.requireRefusal(c.DataNodes[0], current, "run")
 			c.terminateAll()
 			c.requireRefusal(c.NameNodes[0], current, "run")
 			c.requireRefusal(c.NameNodes[0], current, "-rollingUpgrade", "rollback")
@@ -135,8 +134,6 @@ func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 			c.startAll(upgrading)
 			c.runStep(client.RollingFinalize)
 			c.waitForStandbys()
-			c.terminateAll()
-			c.startAll(upgrading)
 			c.terminateAll()
 			for _, nn := range c.NameNodes {
 				requireImagesLoad(t, filepath.Join(nn.Dir, "current"))

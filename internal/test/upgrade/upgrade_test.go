@@ -299,13 +299,7 @@ func TestUpgradeDowngradeAndRollback(t *testing.T) {
 	})
 	t.Run("three machines of 0.5.0", func(t *testing.T) {
 		skipUnlessAll(t)
-		const release = "cfbddc31449068eefdd8aacf51863585d7f80322"
-		testUpgrade(t, startThreeMachines(t, buildRevision(t, release)))
-	})
-	t.Run("three machines of 0.4.0", func(t *testing.T) {
-		skipUnlessAll(t)
-		const release = "b9f71086cf16538ced51fc4d1d3bd13a896cce8e"
-		testUpgrade(t, startThreeMachines(t, buildRevision(t, release)))
+		testUpgrade(t, startThreeMachines(t, buildRevision(t, oldestRelease)))
 	})
 }
 
