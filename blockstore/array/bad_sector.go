@@ -77,10 +77,10 @@ func (a *Array) inferCorruptSuperblocks(best *superblock, dirInfos []*dirInfo) {
 
 // haveSameLogEnd reports whether two directories hold logs of this array that end at the same batch.
 func (a *Array) haveSameLogEnd(x, y *dirInfo) bool {
-	first, _, err := readNewestMetadataLog(x.fs, x.Dir, a.id)
+	first, _, err := findNewestMetadataLog(x.fs, x.Dir, a.id)
 	if err != nil {
 		return false
 	}
-	second, _, err := readNewestMetadataLog(y.fs, y.Dir, a.id)
+	second, _, err := findNewestMetadataLog(y.fs, y.Dir, a.id)
 	return err == nil && first.gen == second.gen && first.seq == second.seq
 }

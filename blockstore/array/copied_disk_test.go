@@ -2,6 +2,7 @@ package array
 
 import (
 	"errors"
+	"io"
 	"path"
 	"testing"
 
@@ -52,11 +53,11 @@ func TestDiskCopiedWhileTheArrayRanIsRebuilt(t *testing.T) {
 
 func TestShortLogDoesNotCostASecondDisk(t *testing.T) {
 	truncateLog := func(disk vfs.FS, dir string) error {
-		log, _, err := readNewestMetadataLog(disk, dir, mustReadArrayID(t, disk, dir))
+		log, _, err := findNewestMetadataLog(disk, dir, mustReadArrayID(t, disk, dir))
 		require.NoError(t, err)
-		checkpointSize := batchHeaderSize + len(log.batches[0].records)
-		f := mustOpenWrite(t, disk, metadataLogPath(dir, log.gen))
-		return errors.Join(f.Truncate(int64(checkpointSize)), f.Close())
+		f := mustOpenWrite(t, disk, log.path)
+		checkpoint, err := log.readBatch(newLogReader(f, 0, log.size), io.Discard)
+		return errors.Join(err, f.Truncate(checkpoint.size), f.Close())
 	}
 
 	for _, damageOtherDisk := range []func(vfs.FS, string) error{truncateLog, simulateDiskLoss} {

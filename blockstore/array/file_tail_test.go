@@ -273,7 +273,7 @@ func TestJoiningDiskGetsTails(t *testing.T) {
 		mustWriteFile(t, a, "/a", want)
 		require.NoError(t, errors.Join(a.Replace("/m1", joining), a.WaitRebuild(t.Context())))
 
-		log, _, err := readNewestMetadataLog(disk.CrashClone(vfs.Choice{}), joining, a.id)
+		log, _, err := findNewestMetadataLog(disk.CrashClone(vfs.Choice{}), joining, a.id)
 		require.NoError(t, err)
 		tree, err := log.replay()
 		require.NoError(t, err)

@@ -193,9 +193,8 @@ func TestMalformedSuperblockIsRejectedDespiteItsChecksum(t *testing.T) {
 
 func TestMalformedOrImpossibleRecordStopsTheReplay(t *testing.T) {
 	replay := func(record []byte) error {
-		log, err := parseMetadataLog(sampleTree(t).encodeCheckpoint(uuid{}, 5, 3), uuid{}, 3)
+		log, err := parseMetadataLog(appendFlushBatch(sampleTree(t).encodeCheckpoint(uuid{}, 5, 3), 6, record), uuid{}, 3)
 		require.NoError(t, err)
-		log.batches = append(log.batches, logBatch{records: record})
 		_, err = log.replay()
 		return err
 	}
@@ -225,7 +224,8 @@ func TestCheckpointOfSeveralBatchesCountsOnlyIfComplete(t *testing.T) {
 	b := tree.encodeCheckpoint(uuid{}, 5, 3)
 	log, err := parseMetadataLog(b, uuid{}, 3)
 	require.NoError(t, err)
-	require.Len(t, log.batches, 2)
+	require.Equal(t, 2, strings.Count(string(b), batchMagic))
+	require.EqualValues(t, len(b), log.size)
 	replayed, err := log.replay()
 	require.NoError(t, err)
 	require.True(t, maps.Equal(dumpTree(tree), dumpTree(replayed)))

@@ -818,7 +818,7 @@ func TestMetadataLogEndsAtABatchOutOfSequence(t *testing.T) {
 		checkpoint := newDirTree().encodeCheckpoint(uuid{}, 5, 1)
 		log, err := parseMetadataLog(append(checkpoint, batch...), uuid{}, 1)
 		require.NoError(t, err)
-		require.Len(t, log.batches, want)
+		require.EqualValues(t, len(checkpoint)+(want-1)*len(batch), log.size)
 		_, err = parseMetadataLog(append(batch, checkpoint...), uuid{}, 1)
 		require.Equal(t, next[1] == batchFlush, err != nil, "a log starts with a checkpoint")
 	}

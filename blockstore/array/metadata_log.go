@@ -1,15 +1,12 @@
 package array
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -69,105 +66,6 @@ func writeLogBatchHeader(b []byte, arrayID uuid, seq, gen uint64, kind uint32) {
 	binary.BigEndian.PutUint32(b[28:], logBatchChecksum(arrayID, b, b[batchHeaderSize:]))
 }
 
-// logBatch is a group of records that were written to the metadata log together, under one
-// checksum.
-type logBatch struct {
-	seq     uint64
-	kind    uint32
-	records []byte
-}
-
-// parseNextLogBatch parses the batch of log records at the start of b, or returns false if it is
-// invalid. An invalid batch marks the end of the log, because each batch is synced before the next
-// is written.
-func parseNextLogBatch(b []byte, arrayID uuid, gen uint64) (batch logBatch, size int, ok bool) {
-	if len(b) < batchHeaderSize || string(b[:4]) != batchMagic {
-		return logBatch{}, 0, false
-	}
-	n := int(binary.BigEndian.Uint32(b[4:]))
-	if n > maxBatchSize || n > len(b)-batchHeaderSize || binary.BigEndian.Uint64(b[16:]) != gen {
-		return logBatch{}, 0, false
-	}
-	batch = logBatch{binary.BigEndian.Uint64(b[8:]), binary.BigEndian.Uint32(b[24:]), b[batchHeaderSize : batchHeaderSize+n]}
-	if logBatchChecksum(arrayID, b, batch.records) != binary.BigEndian.Uint32(b[28:]) {
-		return logBatch{}, 0, false
-	}
-	return batch, batchHeaderSize + n, true
-}
-
-// diskLog is the metadata log as read from one disk.
-type diskLog struct {
-	// gen is the log file's generation: the number in its name, which grows with each new log file.
-	gen     uint64
-	seq     uint64
-	batches []logBatch
-	// hasGap reports that more batches follow the first invalid one. The log was then cut short by
-	// corruption, and seq does not show which writes the disk has received.
-	hasGap bool
-}
-
-// parseMetadataLog returns the complete batches of a log file. It fails if the checkpoint is
-// incomplete.
-//
-//	log.7:  [part][part][last] [flush 51][flush 52][flu
-//	        checkpoint          consecutive numbers     partial batch: the end
-func parseMetadataLog(b []byte, arrayID uuid, gen uint64) (*diskLog, error) {
-	h := &diskLog{gen: gen}
-	complete := false
-	for {
-		x, size, ok := parseNextLogBatch(b, arrayID, gen)
-		breaksSequence := complete && (x.kind != batchFlush || x.seq != h.seq+1)
-		interruptsCheckpoint := !complete && x.kind == batchFlush
-		switch {
-		case !ok || breaksSequence || interruptsCheckpoint:
-			if !complete {
-				return nil, errors.New("it has no complete checkpoint")
-			}
-			h.hasGap = bytes.LastIndex(b, []byte(batchMagic)) > 0
-			return h, nil
-		case x.kind == batchCheckpointEnd:
-			complete = true
-		}
-
-		h.seq = x.seq
-		h.batches = append(h.batches, x)
-		b = b[size:]
-	}
-}
-
-// readNewestMetadataLog returns a disk's newest usable metadata log. Log files are numbered by
-// generation, and it also returns the highest generation of any file, usable or not, so that new
-// logs can be numbered higher.
-//
-// If a power failure left the newest file with an incomplete checkpoint, the previous generation
-// still exists and is used.
-func readNewestMetadataLog(f vfs.FS, dir string, arrayID uuid) (newest *diskLog, highestGen uint64, err error) {
-	entries, err := f.ReadDir(path.Join(dir, metaDir))
-	if err != nil {
-		return nil, 0, err
-	}
-	var gens []uint64
-	for _, e := range entries {
-		if g, ok := parseLogFileGeneration(e.Name); ok {
-			gens = append(gens, g)
-			highestGen = max(highestGen, g)
-		}
-	}
-	slices.Sort(gens)
-	err = fmt.Errorf("array: no log in %s", path.Join(dir, metaDir))
-	for _, g := range slices.Backward(gens) {
-		var b []byte
-		b, rerr := vfs.ReadFile(f, metadataLogPath(dir, g), 1<<40)
-		if rerr == nil {
-			if newest, rerr = parseMetadataLog(b, arrayID, g); rerr == nil {
-				return newest, highestGen, nil
-			}
-		}
-		err = fmt.Errorf("array: %s: %w", metadataLogPath(dir, g), rerr)
-	}
-	return nil, highestGen, err
-}
-
 func parseLogFileGeneration(name string) (uint64, bool) {
 	digits, ok := strings.CutPrefix(name, logPrefix)
 	if !ok {
@@ -175,24 +73,6 @@ func parseLogFileGeneration(name string) (uint64, bool) {
 	}
 	g, err := strconv.ParseUint(digits, 10, 64)
 	return g, err == nil
-}
-
-// replay builds the directory tree by applying the log's records.
-func (l *diskLog) replay() (*dirTree, error) {
-	t := newDirTree()
-	for _, x := range l.batches {
-		for b := x.records; len(b) > 0; {
-			r, rest, err := decodeRecord(b)
-			if err != nil {
-				return nil, fmt.Errorf("array: log batch %d: %w", x.seq, err)
-			}
-			b = rest
-			if _, err := t.applyRecord(&r); err != nil {
-				return nil, fmt.Errorf("array: log batch %d: record of kind %d for %q: %w", x.seq, r.kind, r.path, err)
-			}
-		}
-	}
-	return t, nil
 }
 
 // encodeCheckpoint encodes the whole directory tree as log records. Every metadata log file starts

@@ -201,7 +201,7 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 	}
 
 	for _, m := range set {
-		_, top, err := readNewestMetadataLog(m.fs, m.dir, a.id)
+		_, top, err := findNewestMetadataLog(m.fs, m.dir, a.id)
 		if err != nil && top == 0 {
 			continue // a new disk has no log yet
 		}
@@ -459,7 +459,7 @@ func (a *Array) startLogGenerationLocked() error {
 // removeUnusedMetadataLogs deletes all logs of a disk but the newest usable one. After a crash
 // during a checkpoint on a full disk, the second log occupies the reserved space.
 func (a *Array) removeUnusedMetadataLogs(m *memberDisk) error {
-	newest, _, err := readNewestMetadataLog(m.fs, m.dir, a.id)
+	newest, _, err := findNewestMetadataLog(m.fs, m.dir, a.id)
 	if err != nil {
 		return err
 	}
@@ -481,14 +481,14 @@ func (a *Array) removeUnusedMetadataLogs(m *memberDisk) error {
 // Every active disk has every acknowledged change, because a flush waits for all disks. The chosen
 // log can differ from the others only by unacknowledged changes.
 func (a *Array) replayMostCompleteMetadataLog() error {
-	var best *diskLog
+	var longest []*diskLog // the logs with the highest sequence number
 	var corrupt error
 	var ends [MaxMembers]logEnd
-	for _, m := range a.memberDisks() { // one at a time, since each log is about as large as the tree
+	for _, m := range a.memberDisks() {
 		if !m.isWritable() {
 			continue
 		}
-		log, highestGen, err := readNewestMetadataLog(m.fs, m.dir, a.id)
+		log, highestGen, err := findNewestMetadataLog(m.fs, m.dir, a.id)
 		// The next metadata log file must be numbered higher than every existing one, usable or
 		// not.
 		a.gen = max(a.gen, highestGen)
@@ -505,16 +505,19 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 			if err := a.markDiskFailed(m, err); err != nil {
 				return err
 			}
-		case best == nil || log.seq > best.seq:
-			best = log
+		case longest == nil || log.seq > longest[0].seq:
+			longest = []*diskLog{log}
+		case log.seq == longest[0].seq:
+			longest = append(longest, log)
 		}
 	}
 
-	if best == nil {
+	if longest == nil {
 		return fmt.Errorf("%w: no disk has a log: %w", ErrLost, errors.Join(corrupt, a.checkAtMostOneDiskLost()))
 	}
+	best := longest[0]
 	a.failOutdatedDisks(best, ends[:])
-	t, err := best.replay()
+	t, err := replayAnyLog(longest)
 	if err != nil {
 		return err
 	}
@@ -529,6 +532,18 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 	}
 	a.tree, a.seq = t, best.seq
 	return nil
+}
+
+// replayAnyLog replays the first of several equivalent logs that is still readable. A disk may have
+// failed since its log was scanned.
+func replayAnyLog(logs []*diskLog) (tree *dirTree, err error) {
+	for _, log := range logs {
+		tree, err = log.replay()
+		if err == nil {
+			break
+		}
+	}
+	return tree, err
 }
 
 // removeOrphanedStripeUnits deletes the data of files that are not in the directory tree, such as

@@ -29,7 +29,7 @@ func (a *Array) canRejoinAs(x *dirInfo, m *memberDisk) bool {
 		return false
 	}
 	// The log's checksums cover the array ID. Units of another slot would fail their own checksums.
-	_, _, err := readNewestMetadataLog(x.fs, x.Dir, a.id)
+	_, _, err := findNewestMetadataLog(x.fs, x.Dir, a.id)
 	return err == nil
 }
 
@@ -71,7 +71,7 @@ const maxLagAfterCrash = 1
 // failOutdatedDisks makes the disks rejoin that have missed writes without ever failing, such as one
 // that was replaced by its copy. ends is indexed like the disks.
 func (a *Array) failOutdatedDisks(newest *diskLog, ends []logEnd) {
-	if newest.batches[len(newest.batches)-1].kind != batchFlush {
+	if newest.lastKind != batchFlush {
 		return // a crash may have kept the checkpoint from reaching every disk
 	}
 	fail := func(m *memberDisk, reason string) {
@@ -137,7 +137,7 @@ func (a *Array) saveFormerLog(m *memberDisk, s *superblock) error {
 	}
 
 	wasActive := s != nil && s.table[s.diskIndex].state == Active
-	log, _, err := readNewestMetadataLog(m.fs, m.dir, a.id)
+	log, _, err := findNewestMetadataLog(m.fs, m.dir, a.id)
 	if err != nil || !wasActive {
 		return m.fs.Publish(name, func(io.Writer) error { return nil })
 	}
@@ -161,12 +161,11 @@ func (a *Array) loadFormerTree(m *memberDisk) (*dirTree, error) {
 	if tree := m.formerTree.Load(); tree != nil {
 		return tree, nil
 	}
-	b, err := vfs.ReadFile(m.fs, path.Join(m.dir, formerLogFile), 1<<40)
+
+	tree, err := a.replayFormerLog(m)
 	if isOutOfResources(err) {
 		return nil, err
 	}
-
-	tree, err := a.replayFormerLog(b)
 	if err != nil {
 		tree = newDirTree()
 	}
@@ -174,12 +173,19 @@ func (a *Array) loadFormerTree(m *memberDisk) (*dirTree, error) {
 	return tree, nil
 }
 
-func (a *Array) replayFormerLog(b []byte) (*dirTree, error) {
-	if len(b) < batchHeaderSize {
-		return nil, errDecode
+func (a *Array) replayFormerLog(m *memberDisk) (*dirTree, error) {
+	name := path.Join(m.dir, formerLogFile)
+	file, err := m.fs.Open(name)
+	if err != nil {
+		return nil, err
 	}
-	gen := binary.BigEndian.Uint64(b[16:]) // the file's name no longer has it
-	log, err := parseMetadataLog(b, a.id, gen)
+	header := make([]byte, batchHeaderSize)
+	if err := errors.Join(vfs.ReadFull(file, header, 0), file.Close()); err != nil {
+		return nil, err
+	}
+
+	gen := binary.BigEndian.Uint64(header[16:]) // the file's name no longer has it
+	log, err := scanMetadataLog(m.fs, name, a.id, gen)
 	if err != nil {
 		return nil, err
 	}

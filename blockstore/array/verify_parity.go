@@ -70,7 +70,7 @@ func (a *Array) VerifyMetadata() error {
 		if !m.isWritable() {
 			continue
 		}
-		if log, _, err := readNewestMetadataLog(m.fs, m.dir, a.id); err == nil && log.seq == a.seq {
+		if log, _, err := findNewestMetadataLog(m.fs, m.dir, a.id); err == nil && log.seq == a.seq {
 			continue
 		}
 		if err := a.persistDiskFailuresLocked(); err != nil {
