@@ -37,13 +37,29 @@ var arrayEncoders = sync.Pool{New: func() any {
 	return e
 }}
 
+// decoders holds idle decoders. Creating one costs more than decoding a field, and startup decodes
+// every record of the log.
+var decoders = sync.Pool{New: func() any { return codec.NewDecoderBytes(nil, msgpackHandle) }}
+
+// decodeValue decodes the value at the start of b into the pointer target, and returns the rest of b.
+func decodeValue(b []byte, target any) (rest []byte, err error) {
+	if len(b) == 0 {
+		return nil, errDecode // ResetBytes ignores nil, and would keep the previous input
+	}
+	decoder := decoders.Get().(*codec.Decoder)
+	defer decoders.Put(decoder)
+
+	decoder.ResetBytes(b)
+	if decoder.Decode(target) != nil {
+		return nil, errDecode
+	}
+	return b[decoder.NumBytesRead():], nil
+}
+
 // splitArray returns the encoded elements of the array at the start of b, and the rest of b.
 func splitArray(b []byte) (elements []codec.Raw, rest []byte, err error) {
-	d := codec.NewDecoderBytes(b, msgpackHandle)
-	if d.Decode(&elements) != nil {
-		return nil, nil, errDecode
-	}
-	return elements, b[d.NumBytesRead():], nil
+	rest, err = decodeValue(b, &elements)
+	return elements, rest, err
 }
 
 // decodeElements decodes each element into the pointer at the same index. Their numbers must be
@@ -53,8 +69,8 @@ func decodeElements(elements []codec.Raw, fields ...any) error {
 		return errDecode
 	}
 	for i, e := range elements {
-		if codec.NewDecoderBytes(e, msgpackHandle).Decode(fields[i]) != nil {
-			return errDecode
+		if _, err := decodeValue(e, fields[i]); err != nil {
+			return err
 		}
 	}
 	return nil
