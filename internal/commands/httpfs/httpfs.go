@@ -41,12 +41,15 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 func RunAndNotify(ctx context.Context, e *cli.Env, args []string, onReady func()) int {
 	flags := pflag.NewFlagSet("httpfs", pflag.ContinueOnError)
 	flags.SetOutput(e.Stderr)
-	listen := flags.String("listen", "", "listen on `HOST:PORT`; port 0 picks a free one (default: httpfs.http.hostname and httpfs.http.port)")
-	secure := flags.Bool("https", false, "serve HTTPS, with the certificate of redoubt.https.certificate or ssl-server.xml")
+	listen := flags.String("listen", "",
+		"listen on `HOST:PORT`; port 0 picks a free one (default: httpfs.http.hostname and httpfs.http.port)")
+	secure := flags.Bool("https", false,
+		"serve HTTPS, with the certificate of redoubt.https.certificate or ssl-server.xml")
 	flags.Usage = func() { fmt.Fprint(e.Stdout, usageText+flags.FlagUsagesWrapped(80)) }
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}
+
 	if err := serveGateway(ctx, e, *listen, *secure, onReady); err != nil {
 		e.PrintError("httpfs", err)
 		return cli.ExitFailed
@@ -68,16 +71,19 @@ func serveGateway(ctx context.Context, e *cli.Env, addr string, secure bool, onR
 	if err != nil {
 		return err
 	}
+
 	log := slog.New(slog.NewTextHandler(e.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	for _, warning := range gateway.Warnings {
 		log.Warn(warning)
 	}
+
 	var ports node.Ports
 	webPorts, err := ports.OpenWebPorts(ctx, "", gateway.Addr, &gateway.Web, log)
 	if webPorts == nil {
 		return cmp.Or(err, errors.New("--listen: want HOST:PORT"))
 	}
 	defer ports.Close()
+
 	healthClient, err := newHealthCheckClient(gateway.Client, e.User)
 	if err != nil {
 		return err
@@ -89,24 +95,35 @@ func serveGateway(ctx context.Context, e *cli.Env, addr string, secure bool, onR
 		_, err := healthClient.Stat(ctx, "/")
 		return "", err
 	}
+
 	clients := webhdfs.NewClientPool(gateway.Client)
 	defer clients.Close()
-	reg, failed := prometheus.NewRegistry(), make(chan error, 1)
-	pages := web.NewMux(web.Config{Metrics: reg, Health: health})
-	webhdfs.New(webhdfs.Config{Clients: clients, Gateway: true, Kerberos: gateway.Security != nil, Refusals: web.NewRefusalLog(log, reg), Log: log}).
-		Register(pages)
+	registry := prometheus.NewRegistry()
+	pages := web.NewMux(web.Config{Metrics: registry, Health: health})
+	webhdfs.New(webhdfs.Config{
+		Clients:  clients,
+		Gateway:  true,
+		Kerberos: gateway.Security != nil,
+		Refusals: web.NewRefusalLog(log, registry),
+		Log:      log,
+	}).Register(pages)
+
+	failed := make(chan error, 1)
+	hosts := append(web.HostNames(gateway.Addr), e.Config.AllowedHTTPHosts()...)
 	server, err := webPorts.Serve(gateway.Security.WithHTTPAuthFilter(node.HTTPConfig{
-		Guard:     web.OriginCheck{Hosts: append(web.HostNames(gateway.Addr), e.Config.AllowedHTTPHosts()...), Log: log},
+		Guard:     web.OriginCheck{Hosts: hosts, Log: log},
 		MaxConns:  maxConns,
 		Log:       log,
-		Registry:  reg,
+		Registry:  registry,
 		OnFailure: func(err error) { failed <- err },
 	}, pages, gateway.Gate))
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(e.Stdout, "ready: %s%s serves %s\n", baseURL(webPorts), webhdfs.Prefix, authority)
 	onReady()
+
 	select {
 	case <-ctx.Done():
 		server.DrainRequests(nil)

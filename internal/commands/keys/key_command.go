@@ -52,6 +52,7 @@ func RunKeyCommand(ctx context.Context, e *cli.Env, args []string) int {
 		fmt.Fprint(e.Stdout, keyUsage)
 		return 0
 	}
+
 	verbs := map[string]func(*keyCommand, context.Context) error{
 		"create":          (*keyCommand).createKey,
 		"list":            (*keyCommand).listKeys,
@@ -59,27 +60,30 @@ func RunKeyCommand(ctx context.Context, e *cli.Env, args []string) int {
 		"delete":          (*keyCommand).deleteKey,
 		"invalidateCache": (*keyCommand).invalidateCache,
 	}
-	o := new(keyCommand)
+
+	command := new(keyCommand)
 	var err error
-	if o.Env, args, err = e.ParseGenericOptions(args); err == nil {
-		err = config.ClientBindings.Fill(o.Config.Conf, &o.key)
+	if command.Env, args, err = e.ParseGenericOptions(args); err == nil {
+		err = config.ClientBindings.Fill(command.Config.Conf, &command.key)
 	}
 	if err != nil {
 		e.PrintError("key", err)
 		return cli.ExitFailed
 	}
+
 	if len(args) == 0 || verbs[args[0]] == nil {
 		err = errors.New("the command is one of " + strings.Join(slices.Sorted(maps.Keys(verbs)), ", "))
 	} else {
-		err = o.parseArgs(args[0], args[1:])
+		err = command.parseArgs(args[0], args[1:])
 	}
 	if err != nil {
 		fmt.Fprintf(e.Stderr, "key: %v\nfs key --help shows more.\n", err)
 		return cli.ExitFailed
 	}
-	if err = o.connectToKMS(ctx); err == nil {
-		defer o.server.Close()
-		err = verbs[o.verb](o, ctx)
+
+	if err = command.connectToKMS(ctx); err == nil {
+		defer command.server.Close()
+		err = verbs[command.verb](command, ctx)
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -99,6 +103,7 @@ func (kc *keyCommand) parseArgs(verb string, args []string) (err error) {
 		}
 		kc.key.Name, args = args[0], args[1:]
 	}
+
 	for ; len(args) > 0 && err == nil; args = args[1:] {
 		switch option := args[0]; {
 		case option == "-metadata":
@@ -148,14 +153,19 @@ func (kc *keyCommand) setOption(option, value string) (err error) {
 func (kc *keyCommand) connectToKMS(ctx context.Context) error {
 	uri := cmp.Or(kc.provider, kc.Config.String(kms.PathKey))
 	if uri == "" {
-		if c, err := kc.OpenDefaultClient(); err == nil {
-			d, _ := c.ServerDefaults(ctx) // on error the KMS address stays empty, which is reported below
-			uri, _ = d.KeyProvider, c.Close()
+		if nameNode, err := kc.OpenDefaultClient(); err == nil {
+			// On error the KMS address stays empty, which is reported below.
+			defaults, _ := nameNode.ServerDefaults(ctx)
+			uri = defaults.KeyProvider
+			_ = nameNode.Close()
 		}
 	}
+
 	if uri == "" {
-		return errors.New("There are no valid KeyProviders configured. Set " + kms.PathKey + ", or use -provider.")
+		return errors.New("There are no valid KeyProviders configured. Set " + kms.PathKey +
+			", or use -provider.")
 	}
+
 	opt, err := kc.Config.KMSClientOptions(kc.User, kc.RealUser)
 	if err == nil {
 		kc.server, err = kms.Open(uri, opt)
@@ -169,21 +179,22 @@ func (kc *keyCommand) printKeyChangeResult(err error, pastTenseVerb, details str
 	if err != nil {
 		return fmt.Errorf("%s has not been %s. %s", kc.key.Name, pastTenseVerb, cli.ErrorMessage(err))
 	}
-	fmt.Fprintf(kc.Stdout, "%s has been successfully %s%s.\n%s has been updated.\n", kc.key.Name, pastTenseVerb, details, kc.server)
+	fmt.Fprintf(kc.Stdout, "%s has been successfully %s%s.\n%s has been updated.\n",
+		kc.key.Name, pastTenseVerb, details, kc.server)
 	return nil
 }
 
 func (kc *keyCommand) createKey(ctx context.Context) error {
-	k, attributes := kc.key, "null"
-	if k.Attributes != nil {
-		attributes = "{" + strings.Join(formatAttributes(k.Attributes), ", ") + "}"
+	key := kc.key
+	attributes := "null"
+	if key.Attributes != nil {
+		attributes = "{" + strings.Join(formatAttributes(key.Attributes), ", ") + "}"
 	}
-	return kc.printKeyChangeResult(
-		kc.server.CreateKey(ctx, k),
-		"created",
-		fmt.Sprintf(" with options Options{cipher='%s', bitLength=%d, description='%s', attributes=%s}",
-			k.Cipher, k.Length, cmp.Or(k.Description, "null"), attributes),
-	)
+
+	err := kc.server.CreateKey(ctx, key)
+	details := fmt.Sprintf(" with options Options{cipher='%s', bitLength=%d, description='%s', attributes=%s}",
+		key.Cipher, key.Length, cmp.Or(key.Description, "null"), attributes)
+	return kc.printKeyChangeResult(err, "created", details)
 }
 
 func formatAttributes(attributes map[string]string) (list []string) {
@@ -194,23 +205,27 @@ func formatAttributes(attributes map[string]string) (list []string) {
 }
 
 func (kc *keyCommand) rollKeyVersion(ctx context.Context) error {
-	fmt.Fprintf(kc.Stdout, "Rolling key version from KeyProvider: %s\n  for key name: %s\n", kc.server, kc.key.Name)
+	fmt.Fprintf(kc.Stdout, "Rolling key version from KeyProvider: %s\n  for key name: %s\n",
+		kc.server, kc.key.Name)
 	return kc.printKeyChangeResult(kc.server.RollKey(ctx, kc.key.Name), "rolled", "")
 }
 
 func (kc *keyCommand) invalidateCache(ctx context.Context) error {
-	fmt.Fprintf(kc.Stdout, "Invalidating cache on KeyProvider: %s\n  for key name: %s\n", kc.server, kc.key.Name)
+	fmt.Fprintf(kc.Stdout, "Invalidating cache on KeyProvider: %s\n  for key name: %s\n",
+		kc.server, kc.key.Name)
 	return kc.printKeyChangeResult(kc.server.InvalidateKeyCache(ctx, kc.key.Name), "invalidated", "")
 }
 
 func (kc *keyCommand) deleteKey(ctx context.Context) error {
 	if !kc.force {
-		fmt.Fprintf(kc.Stderr, "You are about to DELETE all versions of key %s from KeyProvider %s. Continue? (Y or N) ", kc.key.Name, kc.server)
+		fmt.Fprintf(kc.Stderr, "You are about to DELETE all versions of key %s from KeyProvider %s. "+
+			"Continue? (Y or N) ", kc.key.Name, kc.server)
 		line, _ := bufio.NewReader(kc.Stdin).ReadString('\n') // end of input counts as the answer "no"
 		if reply := strings.ToLower(strings.TrimSpace(line)); reply != "y" && reply != "yes" {
 			return errors.New(kc.key.Name + " has not been deleted.")
 		}
 	}
+
 	fmt.Fprintf(kc.Stdout, "Deleting key: %s from KeyProvider: %s\n", kc.key.Name, kc.server)
 	return kc.printKeyChangeResult(kc.server.DeleteKey(ctx, kc.key.Name), "deleted", "")
 }
@@ -220,22 +235,26 @@ func (kc *keyCommand) listKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintln(kc.Stdout, "Listing keys for KeyProvider:", kc.server)
 	for _, name := range names {
 		if !kc.metadata {
 			fmt.Fprintln(kc.Stdout, name)
 			continue
 		}
-		m, err := kc.server.Metadata(ctx, name)
+
+		meta, err := kc.server.Metadata(ctx, name)
 		if err != nil {
 			return err
 		}
 		attributes := "null"
-		if len(m.Attributes) > 0 {
-			attributes = "[" + strings.Join(formatAttributes(m.Attributes), "] [") + "] "
+		if len(meta.Attributes) > 0 {
+			attributes = "[" + strings.Join(formatAttributes(meta.Attributes), "] [") + "] "
 		}
-		fmt.Fprintf(kc.Stdout, "%s : cipher: %s, length: %d, description: %s, created: %s, version: %d, attributes: %s\n", name, m.Cipher, m.Length,
-			cmp.Or(m.Description, "null"), time.UnixMilli(m.Created).Format("Mon Jan 02 15:04:05 MST 2006"), m.Versions, attributes)
+		created := time.UnixMilli(meta.Created).Format("Mon Jan 02 15:04:05 MST 2006")
+		fmt.Fprintf(kc.Stdout,
+			"%s : cipher: %s, length: %d, description: %s, created: %s, version: %d, attributes: %s\n",
+			name, meta.Cipher, meta.Length, cmp.Or(meta.Description, "null"), created, meta.Versions, attributes)
 	}
 	return nil
 }

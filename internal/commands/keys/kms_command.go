@@ -46,21 +46,25 @@ type kmsCommand struct {
 
 // RunKMSCommand runs fs kms, which serves keys until ctx is canceled, and returns its exit code.
 func RunKMSCommand(ctx context.Context, e *cli.Env, args []string) int {
-	s := &kmsCommand{log: slog.New(slog.NewTextHandler(e.Stderr, nil))}
+	command := &kmsCommand{log: slog.New(slog.NewTextHandler(e.Stderr, nil))}
 	flags := pflag.NewFlagSet("kms", pflag.ContinueOnError)
 	flags.SetOutput(e.Stderr)
-	flags.StringVar(&s.dir, "dir", "", "store the encrypted keys in `DIR`, which is created if missing")
-	flags.StringVar(&s.passwordFile, "password-file", "", "read the password from `FILE` (default: the value of $"+passwordEnv+")")
-	flags.StringVar(&s.listen, "listen", "", "listen on `HOST:PORT`; port 0 picks a free one (default: from "+siteFile+", or else 127.0.0.1:9600)")
-	flags.StringVar(&s.acls, "acls", "", "read the ACLs from `FILE` instead of "+aclFile+"; it is reloaded when it changes")
-	flags.BoolVar(&s.https, "https", false, "serve HTTPS only, as with hadoop.kms.ssl.enabled")
+	flags.StringVar(&command.dir, "dir", "", "store the encrypted keys in `DIR`, which is created if missing")
+	flags.StringVar(&command.passwordFile, "password-file", "",
+		"read the password from `FILE` (default: the value of $"+passwordEnv+")")
+	flags.StringVar(&command.listen, "listen", "",
+		"listen on `HOST:PORT`; port 0 picks a free one (default: from "+siteFile+", or else 127.0.0.1:9600)")
+	flags.StringVar(&command.acls, "acls", "",
+		"read the ACLs from `FILE` instead of "+aclFile+"; it is reloaded when it changes")
+	flags.BoolVar(&command.https, "https", false, "serve HTTPS only, as with hadoop.kms.ssl.enabled")
 	flags.Usage = func() { fmt.Fprint(e.Stdout, kmsUsage+flags.FlagUsagesWrapped(80)) }
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}
+
 	var err error
-	if s.Env, _, err = e.ParseGenericOptions(nil); err == nil {
-		err = s.run(ctx)
+	if command.Env, _, err = e.ParseGenericOptions(nil); err == nil {
+		err = command.run(ctx)
 	}
 	if err != nil {
 		e.PrintError("kms", err)
@@ -86,6 +90,7 @@ func (c *kmsCommand) keystorePassword() (string, error) {
 		}
 		password = strings.TrimSpace(string(text))
 	}
+
 	if password == "" {
 		return "", errors.New("the keys need a password: pass a file with --password-file, or set " + passwordEnv)
 	}
@@ -93,24 +98,27 @@ func (c *kmsCommand) keystorePassword() (string, error) {
 }
 
 // serverConfig builds the KMS's authorization settings and logs warnings about insecure ones.
-func (c *kmsCommand) serverConfig(k *config.KMSConfig) (cfg keyserver.Config, err error) {
-	cfg = keyserver.Config{Groups: k.Groups, Proxies: k.Proxies, Log: c.log}
-	for _, name := range k.Ignored {
+func (c *kmsCommand) serverConfig(settings *config.KMSConfig) (cfg keyserver.Config, err error) {
+	cfg = keyserver.Config{Groups: settings.Groups, Proxies: settings.Proxies, Log: c.log}
+
+	for _, name := range settings.Ignored {
 		c.log.Warn("this setting has no effect", "setting", name)
 	}
-	for _, warning := range k.Warnings {
+	for _, warning := range settings.Warnings {
 		c.log.Warn(warning)
 	}
-	if k.SignIn != nil && k.Web.Policy == node.HTTPOnly {
+	if settings.SignIn != nil && settings.Web.Policy == node.HTTPOnly {
 		c.log.Warn("keys and cookies cross the network in the clear: add --https")
 	}
+
 	if c.acls != "" {
 		c.acls = c.LocalPath(c.acls)
 	} else {
 		c.acls = c.Config.FindFile(aclFile)
 		if c.acls == "" {
-			if k.SignIn != nil {
-				return cfg, errors.New("without " + aclFile + " every user with a Kerberos ticket could read all keys: write the file, or pass one with --acls")
+			if settings.SignIn != nil {
+				return cfg, errors.New("without " + aclFile + " every user with a Kerberos ticket could read " +
+					"all keys: write the file, or pass one with --acls")
 			}
 			c.log.Warn("there is no " + aclFile + ", so every user may read, create and delete keys")
 			return cfg, nil
@@ -125,39 +133,45 @@ func (c *kmsCommand) run(ctx context.Context) error {
 	if c.dir == "" {
 		return errors.New("--dir is required: it is the directory that stores the keys")
 	}
+
 	password, err := c.keystorePassword()
 	if err != nil {
 		return err
 	}
-	k, err := c.Config.KMSServerConfig(c.listen, c.https)
+	settings, err := c.Config.KMSServerConfig(c.listen, c.https)
 	if err != nil {
 		return err
 	}
-	cfg, err := c.serverConfig(&k)
+	cfg, err := c.serverConfig(&settings)
 	if err != nil {
 		return err
 	}
+
 	var ports node.Ports
 	failed := make(chan error, 1)
-	port := keyserver.ListenConfig{
-		Hosts:     append(web.HostNames(k.Addr), c.Config.AllowedHTTPHosts()...),
-		SignIn:    k.SignIn,
+	listener := keyserver.ListenConfig{
+		Hosts:     append(web.HostNames(settings.Addr), c.Config.AllowedHTTPHosts()...),
+		SignIn:    settings.SignIn,
 		OnFailure: func(err error) { failed <- err },
 	}
-	port.Ports, err = ports.OpenWebPorts(ctx, "key server's ", k.Addr, &k.Web, c.log)
-	if port.Ports == nil {
+	listener.Ports, err = ports.OpenWebPorts(ctx, "key server's ", settings.Addr, &settings.Web, c.log)
+	if listener.Ports == nil {
 		return cmp.Or(err, errors.New("--listen: want HOST:PORT"))
 	}
 	defer ports.Close()
-	server, err := keyserver.Start(port, keystore.Options{FS: vfs.OS(), Dir: cli.FromOSPath(c.LocalPath(c.dir)), Password: password}, cfg)
+
+	store := keystore.Options{FS: vfs.OS(), Dir: cli.FromOSPath(c.LocalPath(c.dir)), Password: password}
+	server, err := keyserver.Start(listener, store, cfg)
 	if err != nil {
 		return err
 	}
+
 	scheme := "http"
-	if port.Ports.Secure != nil {
+	if listener.Ports.Secure != nil {
 		scheme = "https"
 	}
-	fmt.Fprintf(c.Stdout, "ready: kms://%s@%s/kms\n", scheme, cmp.Or(port.Ports.Addrs()))
+	fmt.Fprintf(c.Stdout, "ready: kms://%s@%s/kms\n", scheme, cmp.Or(listener.Ports.Addrs()))
+
 	select {
 	case <-ctx.Done():
 	case err = <-failed:

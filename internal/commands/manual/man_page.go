@@ -12,9 +12,12 @@ import (
 // WriteManPage writes the program's man page in roff, with version and date in the footer.
 func (p *Program) WriteManPage(w io.Writer, version string, date time.Time) error {
 	var b strings.Builder
+
 	// Left-align the text (.ad l). Long option and setting names can't be broken, so justified
 	// lines would have wide gaps.
-	fmt.Fprintf(&b, ".TH %s 1 %s \"Redoubt %s\" \"Redoubt\"\n.ad l\n", strings.ToUpper(p.Name), date.UTC().Format(time.DateOnly), version)
+	fmt.Fprintf(&b, ".TH %s 1 %s \"Redoubt %s\" \"Redoubt\"\n.ad l\n",
+		strings.ToUpper(p.Name), date.UTC().Format(time.DateOnly), version)
+
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n.SH DESCRIPTION\n", p.Name, escapeRoff(p.Summary))
 	writeHelpAsRoff(&b, p.About)
 	for _, c := range p.Commands {
@@ -23,21 +26,26 @@ func (p *Program) WriteManPage(w io.Writer, version string, date time.Time) erro
 			writeWrapped(&b, c.Summary)
 		}
 	}
+
 	b.WriteString(".SH COMMANDS\n")
 	for _, c := range p.Commands {
 		fmt.Fprintf(&b, ".SS %s\n", escapeRoff(c.Name))
 		writeHelpAsRoff(&b, c.Help)
 	}
+
 	if p.Settings != "" {
 		b.WriteString(".SH SETTINGS\n")
 		writeHelpAsRoff(&b, p.Settings)
 	}
+
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
 // definitionPattern matches a term and its explanation, separated by at least two spaces.
-var definitionPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\S+(?: \S+)*)  +(\S.*)$`) })
+var definitionPattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\S+(?: \S+)*)  +(\S.*)$`)
+})
 
 // writeHelpAsRoff converts help text into roff paragraphs. A line with two consecutive spaces, or
 // one followed by more deeply indented text, becomes a tagged paragraph.
@@ -45,23 +53,25 @@ func writeHelpAsRoff(b *strings.Builder, text string) {
 	lines := strings.Split(strings.TrimRight(strings.ReplaceAll(text, "\t", "    "), "\n"), "\n")
 	termIndent := -1 // indentation of the term whose description is being written, or -1
 	newParagraph := true
+
 	for i, line := range lines {
-		text, in := strings.TrimSpace(line), indentWidth(line)
+		text, indent := strings.TrimSpace(line), indentWidth(line)
 		if text == "" {
 			newParagraph, termIndent = true, -1
 			continue
 		}
-		m := definitionPattern().FindStringSubmatch(text)
+
+		definition := definitionPattern().FindStringSubmatch(text)
 		switch {
-		case m != nil:
-			fmt.Fprintf(b, ".TP\n\\fB%s\\fR\n", escapeRoff(m[1]))
-			writeWrapped(b, m[2])
-			termIndent = in
-		case termIndent >= 0 && in > termIndent+1 && text[0] != '-':
+		case definition != nil:
+			fmt.Fprintf(b, ".TP\n\\fB%s\\fR\n", escapeRoff(definition[1]))
+			writeWrapped(b, definition[2])
+			termIndent = indent
+		case termIndent >= 0 && indent > termIndent+1 && text[0] != '-':
 			writeWrapped(b, text)
-		case i+1 < len(lines) && isTermDescriptionLine(lines[i+1], in):
+		case i+1 < len(lines) && isTermDescriptionLine(lines[i+1], indent):
 			fmt.Fprintf(b, ".TP\n\\fB%s\\fR\n", escapeRoff(text))
-			termIndent = in
+			termIndent = indent
 		default:
 			termIndent = -1
 			if newParagraph && i > 0 {
@@ -78,7 +88,8 @@ func writeHelpAsRoff(b *strings.Builder, text string) {
 // isTermDescriptionLine reports whether an indented help line describes the term above it.
 func isTermDescriptionLine(line string, termIndent int) bool {
 	text := strings.TrimSpace(line)
-	return indentWidth(line) > termIndent+1 && text[0] != '[' && text[0] != '-' && !definitionPattern().MatchString(text)
+	return indentWidth(line) > termIndent+1 &&
+		text[0] != '[' && text[0] != '-' && !definitionPattern().MatchString(text)
 }
 
 // writeWrapped writes text as escaped lines of about 70 columns, to keep the roff source readable.
@@ -101,7 +112,15 @@ func indentWidth(line string) int {
 	return 0
 }
 
-var roffEscaper = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `'`, `\(aq`, "`", "\\(ga", `^`, `\(ha`, `~`, `\(ti`, `µ`, `\(mc`)
+var roffEscaper = strings.NewReplacer(
+	`\`, `\e`,
+	`-`, `\-`,
+	`'`, `\(aq`,
+	"`", "\\(ga",
+	`^`, `\(ha`,
+	`~`, `\(ti`,
+	`µ`, `\(mc`,
+)
 
 func escapeRoff(text string) string {
 	text = roffEscaper.Replace(text)

@@ -62,6 +62,7 @@ func (p *Program) RunCompletion(ctx context.Context, args []string, out, errOut 
 		fmt.Fprintf(out, usage, p.Name)
 		return nil
 	}
+
 	fmt.Fprintf(errOut, usage, p.Name)
 	return fmt.Errorf("completion: want one of bash, zsh and fish, got %q", strings.Join(args, " "))
 }
@@ -74,19 +75,26 @@ const FilesMarker = ":files"
 func (p *Program) Complete(ctx context.Context, words []string) (matches []string) {
 	prefix := words[len(words)-1]
 	words = words[:len(words)-1]
-	before := 0
-	for before < len(words) && p.argsConsumedByOption(words[before]) > 0 {
-		before += p.argsConsumedByOption(words[before])
+
+	// Skip the global options, which come before the command.
+	optionWords := 0
+	for optionWords < len(words) && p.argsConsumedByOption(words[optionWords]) > 0 {
+		optionWords += p.argsConsumedByOption(words[optionWords])
 	}
-	if before > len(words) {
+	if optionWords > len(words) {
 		return []string{FilesMarker} // an option's value is completed as a file name
 	}
-	typed := words[before:]
+
+	typed := words[optionWords:]
 	commands := p.Commands
 	if len(typed) > 0 && p.hasSubcommands(typed[0]) {
 		typed = typed[1:]
-		commands = slices.DeleteFunc(slices.Clone(commands), func(c Command) bool { return !strings.HasPrefix(c.Name, "-") })
+		commands = slices.DeleteFunc(slices.Clone(commands), func(c Command) bool {
+			return !strings.HasPrefix(c.Name, "-")
+		})
 	}
+
+	// Without a command so far, the last word is a command or a global option.
 	if len(typed) == 0 {
 		for _, c := range commands {
 			matches = append(matches, c.Name+"\t"+c.shortDescription())
@@ -95,15 +103,18 @@ func (p *Program) Complete(ctx context.Context, words []string) (matches []strin
 		slices.Sort(matches)
 		return filterByPrefix(matches, prefix)
 	}
+
 	at := slices.IndexFunc(commands, func(c Command) bool { return c.Name == typed[0] })
 	if at < 0 {
 		return nil
 	}
-	if c := &commands[at]; strings.HasPrefix(prefix, "-") {
-		return filterByPrefix(c.optionsFromHelpText(), prefix)
-	} else if c.Paths && p.Path != nil {
-		matches = p.Path(ctx, words[:before], prefix)
-		if !strings.Contains(c.usageLine(), "local") {
+	command := &commands[at]
+	if strings.HasPrefix(prefix, "-") {
+		return filterByPrefix(command.optionsFromHelpText(), prefix)
+	}
+	if command.Paths && p.Path != nil {
+		matches = p.Path(ctx, words[:optionWords], prefix)
+		if !strings.Contains(command.usageLine(), "local") {
 			return matches
 		}
 	}
@@ -113,13 +124,13 @@ func (p *Program) Complete(ctx context.Context, words []string) (matches []strin
 // argsConsumedByOption returns how many words a global option takes, or 0 if word is not one.
 func (p *Program) argsConsumedByOption(word string) int {
 	name, _, joined := strings.Cut(word, "=")
-	value, known := p.Options[name]
+	takesValue, known := p.Options[name]
 	switch {
 	case !known && strings.HasPrefix(word, "-D") && p.Options["-D"]:
 		return 1 // -Dkey=value is a single word
 	case !known:
 		return 0
-	case value && !joined:
+	case takesValue && !joined:
 		return 2
 	}
 	return 1
@@ -139,6 +150,7 @@ func (c *Command) shortDescription() string {
 	if c.Summary != "" {
 		return c.Summary
 	}
+
 	_, text, _ := strings.Cut(c.Help, "\n")
 	text, _, _ = strings.Cut(text, "\n    ") // drop the option list from the help text
 	sentence, _, _ := strings.Cut(strings.Join(strings.Fields(text), " "), ". ")
@@ -147,9 +159,10 @@ func (c *Command) shortDescription() string {
 
 // optionsFromHelpText returns the sorted options that the command's help mentions.
 func (c *Command) optionsFromHelpText() (list []string) {
-	for _, m := range regexp.MustCompile(`(?:^|[\s\[{(|,])(--?[A-Za-z][\w-]*)`).FindAllStringSubmatch(c.Help, -1) {
-		if m[1] != c.Name {
-			list = append(list, m[1])
+	option := regexp.MustCompile(`(?:^|[\s\[{(|,])(--?[A-Za-z][\w-]*)`)
+	for _, match := range option.FindAllStringSubmatch(c.Help, -1) {
+		if match[1] != c.Name {
+			list = append(list, match[1])
 		}
 	}
 	slices.Sort(list)

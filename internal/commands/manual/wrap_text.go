@@ -7,12 +7,14 @@ import "strings"
 func Wrap(text string) string {
 	var b strings.Builder
 	for source := range strings.SplitSeq(text, "\n") {
+		// The head is the part of the line that does not wrap: its indentation, and any term.
 		words := strings.TrimLeft(source, " ")
 		head := "  " + source[:len(source)-len(words)]
 		if _, meaning, ok := strings.Cut(words, "  "); ok {
 			meaning = strings.TrimLeft(meaning, " ")
 			head, words = head+words[:len(words)-len(meaning)], meaning
 		}
+
 		line := head
 		for word := range strings.FieldsSeq(words) {
 			if len(line)+len(word) > 80 && len(line) > len(head) {
