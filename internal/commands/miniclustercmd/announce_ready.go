@@ -47,12 +47,15 @@ type clusterInfo struct {
 	Env []string `json:"env,omitempty"`
 }
 
-func (o *options) buildClusterInfo(c *minicluster.Cluster, startupTime time.Duration) (d clusterInfo, err error) {
+func (o *options) buildClusterInfo(
+	c *minicluster.Cluster, startupTime time.Duration,
+) (info clusterInfo, err error) {
 	host, port, err := net.SplitHostPort(c.RPCAddr())
 	if err != nil {
-		return d, err
+		return info, err
 	}
-	d = clusterInfo{
+
+	info = clusterInfo{
 		URI:       c.URI(),
 		Host:      host,
 		User:      c.User(),
@@ -63,22 +66,25 @@ func (o *options) buildClusterInfo(c *minicluster.Cluster, startupTime time.Dura
 		External:  c.PublicAddrs(),
 		Env:       c.Environ(),
 	}
-	d.HTTP = c.WebURL()
-	d.Port, err = strconv.Atoi(port)
+	info.HTTP = c.WebURL()
+	info.Port, err = strconv.Atoi(port)
 	if err != nil {
-		return d, err
+		return info, err
 	}
+
 	conf := cmp.Or(o.writeConf, c.ConfDir())
-	if d.Conf, err = filepath.Abs(conf); err != nil {
-		return d, err
+	if info.Conf, err = filepath.Abs(conf); err != nil {
+		return info, err
 	}
-	d.Dir, err = filepath.Abs(c.Dir())
-	return d, err
+	info.Dir, err = filepath.Abs(c.Dir())
+	return info, err
 }
 
 // announceReady reports that the minicluster is ready. It writes any files that the command line
 // requested, and then prints to standard output.
-func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.Cluster, startupTime time.Duration) error {
+func (o *options) announceReady(
+	ctx context.Context, e *cli.Env, c *minicluster.Cluster, startupTime time.Duration,
+) error {
 	if !o.noHome {
 		if err := c.MakeHome(ctx); err != nil {
 			return err
@@ -95,11 +101,12 @@ func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.
 		}
 	}
 	o.warnIfSecurityFlagsOmitted(e.Stderr, c.Dir())
-	d, err := o.buildClusterInfo(c, startupTime)
+
+	info, err := o.buildClusterInfo(c, startupTime)
 	if err != nil {
 		return err
 	}
-	line, err := plainjson.Marshal(d)
+	line, err := plainjson.Marshal(info)
 	if err != nil {
 		return err
 	}
@@ -113,17 +120,18 @@ func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.
 			return fmt.Errorf("--ready-file: %w", err)
 		}
 	}
+
 	switch {
 	case o.json:
 		_, err = e.Stdout.Write(line)
 	// Skip the startup banner if the user gave a command to run, to keep that command's output
 	// clean.
 	case len(o.command) == 0:
-		fmt.Fprintf(e.Stdout, "ready in %d ms: %s %s\n", d.ReadyMS, d.URI, cmp.Or(d.HTTP, "http://-"))
-		for _, addr := range d.External {
+		fmt.Fprintf(e.Stdout, "ready in %d ms: %s %s\n", info.ReadyMS, info.URI, cmp.Or(info.HTTP, "http://-"))
+		for _, addr := range info.External {
 			fmt.Fprintf(e.Stdout, "external port: hdfs://%s\n", addr)
 		}
-		o.printExampleCommands(e.Stdout, c, &d)
+		o.printExampleCommands(e.Stdout, c, &info)
 	}
 	return err
 }
@@ -135,11 +143,14 @@ func (o *options) warnIfSecurityFlagsOmitted(w io.Writer, dir string) {
 		_, err := os.Stat(filepath.Join(dir, name))
 		return err == nil
 	}
+
 	if used("kerberos") && !o.cfg.Secure {
-		fmt.Fprintf(w, "%s was used with --secure before. Without that flag, no client needs a ticket.\n", dir)
+		fmt.Fprintf(w,
+			"%s was used with --secure before. Without that flag, no client needs a ticket.\n", dir)
 	}
 	if used("kms") && !o.cfg.KMS {
-		fmt.Fprintf(w, "%s was used with --kms before. Without a KMS, its encryption zones are unreadable.\n", dir)
+		fmt.Fprintf(w,
+			"%s was used with --kms before. Without a KMS, its encryption zones are unreadable.\n", dir)
 	}
 }
 
@@ -154,47 +165,47 @@ func removeReadyFile(file string) error {
 }
 
 // printExampleCommands prints example commands for using the cluster.
-func (o *options) printExampleCommands(w io.Writer, c *minicluster.Cluster, d *clusterInfo) {
+func (o *options) printExampleCommands(w io.Writer, c *minicluster.Cluster, info *clusterInfo) {
 	program := cli.ProgramName()
-	end := "Ctrl-C stops the cluster. Its files are kept for the next start."
+	stopHint := "Ctrl-C stops the cluster. Its files are kept for the next start."
 	if o.temp {
-		end = "Ctrl-C stops the cluster and removes all its files."
+		stopHint = "Ctrl-C stops the cluster and removes all its files."
 	}
+
 	if o.cfg.Secure {
-		exports := "HADOOP_CONF_DIR=" + shellquote.Quote(d.Conf)
-		for _, v := range d.Env {
-			name, value, _ := strings.Cut(v, "=")
+		exports := "HADOOP_CONF_DIR=" + shellquote.Quote(info.Conf)
+		for _, variable := range info.Env {
+			name, value, _ := strings.Cut(variable, "=")
 			exports += " " + name + "=" + shellquote.Quote(value)
 		}
-		alice, _ := c.Keytab("alice") // cannot fail: the keytab was written at startup
-		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export %s\n  %s -ls /\n", exports, program)
+		aliceKeytab, _ := c.Keytab("alice") // cannot fail: the keytab was written at startup
+
+		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n"+
+			"  export %s\n  %s -ls /\n", exports, program)
 		fmt.Fprintf(w, "These variables select the superuser's ticket. To act as another user:\n"+
 			"  %[1]s -mkdir -p /user/alice && %[1]s -chown alice /user/alice\n"+
 			"  KRB5KEYTAB=%[2]s KRB5PRINCIPAL=alice %[1]s -touch hello\n%[3]s\n",
-			program, shellquote.Quote(alice), end)
+			program, shellquote.Quote(aliceKeytab), stopHint)
 		return
 	}
+
 	if o.writeConf != "" {
-		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export HADOOP_CONF_DIR=%s\n  %[2]s -ls /\n",
-			shellquote.Quote(o.writeConf), program)
+		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n"+
+			"  export HADOOP_CONF_DIR=%s\n  %[2]s -ls /\n", shellquote.Quote(o.writeConf), program)
 		if len(c.RPCAddrs()) > 1 {
 			fmt.Fprintf(w, "  %s haadmin -members\n", program)
 		}
-		fmt.Fprintln(w, end)
+		fmt.Fprintln(w, stopHint)
 		return
 	}
+
 	uri := c.URI()
-	if len(d.External) > 0 { // the other terminal may be outside the container
-		uri = "hdfs://" + d.External[0]
+	if len(info.External) > 0 { // the other terminal may be outside the container
+		uri = "hdfs://" + info.External[0]
 	}
 	if uri != config.DefaultFS {
 		program += " -fs " + uri
 	}
-	fmt.Fprintf(
-		w,
-		"\nIn another terminal:\n  %[1]s -put README.md .\n  %[1]s -ls\nor with Hadoop's own: hadoop fs -fs %[2]s -ls /\n%[3]s\n",
-		program,
-		uri,
-		end,
-	)
+	fmt.Fprintf(w, "\nIn another terminal:\n  %[1]s -put README.md .\n  %[1]s -ls\n"+
+		"or with Hadoop's own: hadoop fs -fs %[2]s -ls /\n%[3]s\n", program, uri, stopHint)
 }

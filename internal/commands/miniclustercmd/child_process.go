@@ -26,18 +26,20 @@ const terminationGracePeriod = 10 * time.Second
 
 // runChildCommand runs the user's command against the cluster and returns its exit code.
 func (o *options) runChildCommand(ctx context.Context, e *cli.Env, c *minicluster.Cluster) (int, error) {
-	d, err := o.buildClusterInfo(c, 0)
+	info, err := o.buildClusterInfo(c, 0)
 	if err != nil {
 		return 0, err
 	}
+
 	cmd := exec.CommandContext(ctx, resolveCommandPath(o.command[0]), o.command[1:]...)
 	// Pass the unwrapped stdout and stderr, so that the child process can detect a terminal.
 	cmd.Stdout = cli.UnfilteredWriter(program.UncheckedOutput(e.Stdout))
 	cmd.Stderr = cli.UnfilteredWriter(e.Stderr)
 	cmd.Stdin = e.Stdin
-	cmd.Env = d.buildChildEnv()
+	cmd.Env = info.buildChildEnv()
 	cmd.Cancel = func() error { return requestTermination(cmd.Process) }
 	cmd.WaitDelay = terminationGracePeriod
+
 	err = cmd.Run()
 	var exit *exec.ExitError
 	switch {

@@ -98,13 +98,19 @@ func (c *crashPointsCommand) newFlagSet() *pflag.FlagSet {
 
 	flags.StringVar(&c.check, "check", "", "shell `COMMAND` that exits with 0 if the state is acceptable")
 	flags.StringVar(&c.setup, "setup", "", "shell `COMMAND` that creates the state before the job")
-	flags.BoolVar(&c.test.PowerFailure, "power-failure", false, "the cluster loses power too, so open files keep only their synced bytes")
-	flags.DurationVar(&c.test.Timeout, "timeout", crashpoints.DefaultTimeout, "a check fails if it takes longer than `DURATION`")
-	flags.IntVar(&c.test.MaxPoints, "max-points", 0, "check at most `N` points, spread over the job (default: all)")
-	flags.BoolVar(&c.keep, "keep", false, "stop at the first failing point, and keep the cluster running in that state until Ctrl-C")
+	flags.BoolVar(&c.test.PowerFailure, "power-failure", false,
+		"the cluster loses power too, so open files keep only their synced bytes")
+	flags.DurationVar(&c.test.Timeout, "timeout", crashpoints.DefaultTimeout,
+		"a check fails if it takes longer than `DURATION`")
+	flags.IntVar(&c.test.MaxPoints, "max-points", 0,
+		"check at most `N` points, spread over the job (default: all)")
+	flags.BoolVar(&c.keep, "keep", false,
+		"stop at the first failing point, and keep the cluster running in that state until Ctrl-C")
 	flags.BoolVar(&c.json, "json", false, "print the report as JSON, with all operations")
-	flags.IntVar(&c.test.Cluster.Datanodes, "datanodes", crashpoints.DefaultDataNodes, "start `N` DataNodes; the default erasure coding policy needs 9")
-	flags.StringArrayVarP(&c.settings, "define", "D", nil, "override a configuration property on all nodes with `KEY=VALUE`")
+	flags.IntVar(&c.test.Cluster.Datanodes, "datanodes", crashpoints.DefaultDataNodes,
+		"start `N` DataNodes; the default erasure coding policy needs 9")
+	flags.StringArrayVarP(&c.settings, "define", "D", nil,
+		"override a configuration property on all nodes with `KEY=VALUE`")
 	flags.BoolVar(&c.callbacks, "callbacks", false, "let the parent process run the steps")
 	flags.Lookup("callbacks").Hidden = true // for contrib/python
 	return flags
@@ -126,14 +132,14 @@ func (c *crashPointsCommand) runTest(ctx context.Context) (*crashpoints.Report, 
 
 // buildTest validates the flags, and completes c.test from them.
 func (c *crashPointsCommand) buildTest(ctx context.Context) error {
-	t := &c.test
+	test := &c.test
 	switch {
-	case t.Cluster.Datanodes < 1:
-		return fmt.Errorf("--datanodes %d: want at least 1", t.Cluster.Datanodes)
-	case t.Timeout <= 0:
-		return fmt.Errorf("--timeout %v: want a positive duration, such as 30s", t.Timeout)
-	case t.MaxPoints < 0:
-		return fmt.Errorf("--max-points %d: want at least 1", t.MaxPoints)
+	case test.Cluster.Datanodes < 1:
+		return fmt.Errorf("--datanodes %d: want at least 1", test.Cluster.Datanodes)
+	case test.Timeout <= 0:
+		return fmt.Errorf("--timeout %v: want a positive duration, such as 30s", test.Timeout)
+	case test.MaxPoints < 0:
+		return fmt.Errorf("--max-points %d: want at least 1", test.MaxPoints)
 	case c.callbacks:
 		c.useCallbacks()
 	case c.check == "":
@@ -141,40 +147,44 @@ func (c *crashPointsCommand) buildTest(ctx context.Context) error {
 	case len(c.job) == 0:
 		return errors.New("there is no job: put its command after --")
 	default:
-		t.Setup = c.runSetup
-		t.Job = c.runJob
-		t.Check = c.runCheck
+		test.Setup = c.runSetup
+		test.Job = c.runJob
+		test.Check = c.runCheck
 	}
 
-	t.Progress = c.showProgress
+	test.Progress = c.showProgress
 	if c.keep {
-		t.Inspect = func(cluster *minicluster.Cluster, r *crashpoints.Report) error { return c.keepCluster(ctx, cluster, r) }
+		test.Inspect = func(cluster *minicluster.Cluster, report *crashpoints.Report) error {
+			return c.keepCluster(ctx, cluster, report)
+		}
 	}
 
 	// Show the warnings about settings, but not the one that each rollback causes.
-	t.Cluster.Log = slog.New(slog.NewTextHandler(c.env.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	err := t.Cluster.ApplyHadoopConf(nil, c.settings)
-	t.Cluster.Log = nil
+	test.Cluster.Log = slog.New(slog.NewTextHandler(c.env.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	err := test.Cluster.ApplyHadoopConf(nil, c.settings)
+	test.Cluster.Log = nil
 	return err
 }
 
-func (c *crashPointsCommand) printReport(r *crashpoints.Report) error {
+func (c *crashPointsCommand) printReport(report *crashpoints.Report) error {
 	out := c.env.Stdout
-	text := r.Text(cmp.Or(cli.TerminalWidth(out), crashpoints.DefaultWidth))
+	text := report.Text(cmp.Or(cli.TerminalWidth(out), crashpoints.DefaultWidth))
 	switch {
 	case c.callbacks:
-		return plainjson.NewEncoder(out).Encode(map[string]any{"report": r, "text": text})
+		return plainjson.NewEncoder(out).Encode(map[string]any{"report": report, "text": text})
 	case c.json:
-		return plainjson.NewEncoder(out).Encode(r)
+		return plainjson.NewEncoder(out).Encode(report)
 	}
 	_, err := fmt.Fprint(out, text)
 	return err
 }
 
 // keepCluster prints the report and the way to the cluster, and waits for Ctrl-C.
-func (c *crashPointsCommand) keepCluster(ctx context.Context, cluster *minicluster.Cluster, r *crashpoints.Report) error {
+func (c *crashPointsCommand) keepCluster(
+	ctx context.Context, cluster *minicluster.Cluster, report *crashpoints.Report,
+) error {
 	c.eraseProgress()
-	if err := c.printReport(r); err != nil {
+	if err := c.printReport(report); err != nil {
 		return err
 	}
 
@@ -184,7 +194,8 @@ The cluster is in the state after operation %d. In another terminal:
   export REDOUBT_URI=%s REDOUBT_HTTP=%s
   %s -ls -R /
 Ctrl-C stops the cluster and removes all its files.
-`, r.Windows[0].After, shellquote.Quote(cluster.ConfDir()), cluster.URI(), cluster.WebURL(), cli.ProgramName())
+`, report.Windows[0].After, shellquote.Quote(cluster.ConfDir()),
+		cluster.URI(), cluster.WebURL(), cli.ProgramName())
 	<-ctx.Done()
 	return nil
 }

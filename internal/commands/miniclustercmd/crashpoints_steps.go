@@ -57,21 +57,22 @@ func runStep(cmd *exec.Cmd, cluster *minicluster.Cluster, output io.Writer) erro
 	cmd.WaitDelay = stepGracePeriod
 
 	// With a pipe of its own making, cmd would wait for background processes before they are killed.
-	r, w, err := os.Pipe()
+	pipeReader, pipeWriter, err := os.Pipe()
 	if err != nil {
 		return err
 	}
-	cmd.Stdout, cmd.Stderr = w, w
+	cmd.Stdout, cmd.Stderr = pipeWriter, pipeWriter
 	copied := make(chan struct{})
 	go func() {
 		defer close(copied)
-		defer r.Close()
-		_, _ = io.Copy(output, r) // the verdict does not depend on the output
+		defer pipeReader.Close()
+		_, _ = io.Copy(output, pipeReader) // the verdict does not depend on the output
 	}()
 
-	err = errors.Join(runProcessGroup(cmd), w.Close())
+	err = errors.Join(runProcessGroup(cmd), pipeWriter.Close())
+
 	// A daemon that has left the session may keep the pipe open.
-	giveUp := time.AfterFunc(stepGracePeriod, func() { _ = r.Close() })
+	giveUp := time.AfterFunc(stepGracePeriod, func() { _ = pipeReader.Close() })
 	defer giveUp.Stop()
 	<-copied
 	return err

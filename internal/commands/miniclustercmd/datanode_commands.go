@@ -16,18 +16,18 @@ func (o *options) executeCommand(ctx context.Context, c *minicluster.Cluster, wo
 		return fmt.Sprint("dn", i+1), err
 
 	case name == "describe" && len(args) == 1:
-		n, err := o.lookupNode(c, args[0])
+		node, err := o.lookupNode(c, args[0])
 		if err != nil {
 			return "", err
 		}
-		return n.DescribeDataNode()
+		return node.DescribeDataNode()
 
 	case name == "start" && len(args) == 2 && args[1] == "same-ports":
-		n, err := o.lookupNode(c, args[0])
+		node, err := o.lookupNode(c, args[0])
 		if err != nil {
 			return "", err
 		}
-		return "", n.StartOnSamePorts(ctx)
+		return "", node.StartOnSamePorts(ctx)
 	}
 	return "", o.executeFaultCommand(ctx, c, words)
 }

@@ -37,13 +37,15 @@ func serveFaultInjectionCommands(ctx context.Context, e *cli.Env, c *minicluster
 		if len(words) == 0 {
 			continue
 		}
+
 		response := "ok"
 		if words[0] == "help" {
 			response += ": " + listFaultCommands()
 		} else if words[0] == "status" {
 			response += ": " + o.describeNodes(c)
 		} else if answer, err := o.executeCommand(ctx, c, words); err != nil {
-			response = "error: " + strings.ReplaceAll(strings.TrimPrefix(err.Error(), "minicluster: "), "\n", "; ")
+			reason := strings.TrimPrefix(err.Error(), "minicluster: ")
+			response = "error: " + strings.ReplaceAll(reason, "\n", "; ")
 		} else if answer != "" {
 			response += ": " + answer
 		}
@@ -58,14 +60,15 @@ func listFaultCommands() string {
 // describeNodes returns the state of each node, such as "nn1 active, dn1 running, dn2 stopped".
 func (o *options) describeNodes(c *minicluster.Cluster) string {
 	var states []string
-	add := func(name string, i int, n *minicluster.Node, state string) {
-		if !n.IsRunning() {
+	add := func(name string, i int, node *minicluster.Node, state string) {
+		if !node.IsRunning() {
 			state = "stopped"
-		} else if !n.Link().IsReachable() {
+		} else if !node.Link().IsReachable() {
 			state = "unreachable"
 		}
 		states = append(states, fmt.Sprint(name, i+1, " ", state))
 	}
+
 	for i := range o.cfg.NameNodes {
 		state := "standby"
 		if i == c.Leader() {
@@ -89,6 +92,7 @@ func (o *options) executeFaultCommand(ctx context.Context, c *minicluster.Cluste
 	case "start all":
 		return c.StartAll(ctx)
 	}
+
 	switch {
 	case name == "corrupt" && len(words) == 2:
 		return c.CorruptBlock(ctx, words[1], 0)
@@ -99,7 +103,9 @@ func (o *options) executeFaultCommand(ctx context.Context, c *minicluster.Cluste
 		}
 		return c.CorruptBlock(ctx, words[1], block)
 	}
-	do := map[string]func(*minicluster.Node) error{
+
+	// Each of the remaining commands acts on one node.
+	action := map[string]func(*minicluster.Node) error{
 		"kill": func(n *minicluster.Node) error {
 			n.Kill()
 			return nil
@@ -133,26 +139,33 @@ func (o *options) executeFaultCommand(ctx context.Context, c *minicluster.Cluste
 		"start":    func(n *minicluster.Node) error { return n.Start(ctx) },
 		"restart":  func(n *minicluster.Node) error { return n.Restart(ctx) },
 	}[name]
-	if do == nil || len(words) != 2 {
+	if action == nil || len(words) != 2 {
 		return fmt.Errorf("%q is not one of: %s", strings.Join(words, " "), listFaultCommands())
 	}
-	n, err := o.lookupNode(c, words[1])
+
+	node, err := o.lookupNode(c, words[1])
 	if err != nil {
 		return err
 	}
-	return do(n)
+	return action(node)
 }
 
 // lookupNode returns the named node: nn1 is the first NameNode, dn1 the first DataNode.
 func (o *options) lookupNode(c *minicluster.Cluster, name string) (*minicluster.Node, error) {
-	for prefix, kind := range map[string]struct {
+	kinds := map[string]struct {
 		count int
 		node  func(int) *minicluster.Node
-	}{"nn": {o.cfg.NameNodes, c.NameNodeHandle}, "dn": {c.DataNodeCount(), c.DataNodeHandle}} {
+	}{
+		"nn": {o.cfg.NameNodes, c.NameNodeHandle},
+		"dn": {c.DataNodeCount(), c.DataNodeHandle},
+	}
+	for prefix, kind := range kinds {
 		number, ok := strings.CutPrefix(name, prefix)
 		if i, err := strconv.Atoi(number); ok && err == nil && 1 <= i && i <= kind.count {
 			return kind.node(i - 1), nil
 		}
 	}
-	return nil, fmt.Errorf("unknown node %s: NameNodes are nn1 to nn%d, DataNodes dn1 to dn%d", name, o.cfg.NameNodes, c.DataNodeCount())
+
+	return nil, fmt.Errorf("unknown node %s: NameNodes are nn1 to nn%d, DataNodes dn1 to dn%d",
+		name, o.cfg.NameNodes, c.DataNodeCount())
 }

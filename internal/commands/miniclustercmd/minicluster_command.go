@@ -1,6 +1,6 @@
-// Package miniclustercmd implements fs minicluster, which runs a whole cluster in one process for users
-// and for tests in other languages. Go programs use package minicluster instead. It also implements
-// fs crashpoints, which tests an application on such a cluster.
+// Package miniclustercmd implements fs minicluster, which runs a whole cluster in one process for
+// users and for tests in other languages. Go programs use package minicluster instead. This package
+// also implements fs crashpoints, which tests an application on such a cluster.
 package miniclustercmd
 
 import (
@@ -25,6 +25,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	if code, done := o.parseArgs(e, args); done {
 		return code
 	}
+
 	if !signal.Ignored(syscall.SIGHUP) { // don't handle SIGHUP if it is ignored, as under nohup
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP) // SIGHUP means that the terminal was closed
@@ -35,6 +36,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		ctx, stop = cancelOnParentExit(ctx)
 		defer stop()
 	}
+
 	audit, err := server.OpenAuditLog(o.audit, e.Stderr)
 	if err != nil {
 		return reportError(e, err)
@@ -43,6 +45,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		o.cfg.Audit = audit
 		defer audit.Close()
 	}
+
 	if err := removeReadyFile(o.readyFile); err != nil {
 		return reportError(e, err)
 	}
@@ -50,11 +53,13 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	if err != nil {
 		return reportError(e, addFlagHintToStartupError(err))
 	}
+
 	err = o.announceReady(ctx, e, cluster, time.Since(begun))
 	code := 0
 	if err == nil {
 		code, err = o.waitForShutdown(ctx, e, cluster)
 	}
+
 	if err = errors.Join(err, removeReadyFile(o.readyFile), cluster.Close()); err != nil {
 		return max(code, reportError(e, err))
 	}
@@ -71,6 +76,7 @@ func reportError(e *cli.Env, err error) int {
 func (o *options) waitForShutdown(ctx context.Context, e *cli.Env, c *minicluster.Cluster) (code int, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+
 	failed := c.Failed()
 	if o.commands {
 		// Keep running after a NameNode fails, because a fault injection command may restart it.
@@ -83,6 +89,7 @@ func (o *options) waitForShutdown(ctx context.Context, e *cli.Env, c *minicluste
 			stop(fmt.Errorf("the NameNode has failed: %w", err))
 		}
 	}()
+
 	if o.commands {
 		go serveFaultInjectionCommands(ctx, e, c, o)
 	}
@@ -91,6 +98,7 @@ func (o *options) waitForShutdown(ctx context.Context, e *cli.Env, c *minicluste
 	} else {
 		<-ctx.Done()
 	}
+
 	if cause := context.Cause(ctx); err == nil && !errors.Is(cause, context.Canceled) {
 		err = cause
 	}

@@ -21,9 +21,11 @@ const parentPollInterval = 100 * time.Millisecond
 // because Linux's PR_SET_PDEATHSIG fires as soon as the thread that started this process exits.
 func cancelOnParentExit(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, stop := context.WithCancel(ctx)
+
 	// Catch SIGPIPE, so that logging to a dead parent's pipe does not kill this process before
 	// cleanup.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+
 	parent := os.Getppid()
 	go func() { // the goroutine exits when ctx is done
 		tick := time.NewTicker(parentPollInterval)
@@ -43,11 +45,11 @@ func cancelOnParentExit(ctx context.Context) (context.Context, context.CancelFun
 func requestTermination(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
 
 // exitCode returns the exit code that a shell would report for a finished process.
-func exitCode(s *os.ProcessState) int {
-	if w, ok := s.Sys().(syscall.WaitStatus); ok && w.Signaled() {
-		return 128 + int(w.Signal())
+func exitCode(state *os.ProcessState) int {
+	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return 128 + int(status.Signal())
 	}
-	return s.ExitCode()
+	return state.ExitCode()
 }
 
 func newShellCommand(ctx context.Context, line string) *exec.Cmd {

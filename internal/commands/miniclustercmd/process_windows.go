@@ -16,6 +16,7 @@ func cancelOnParentExit(ctx context.Context) (context.Context, context.CancelFun
 		stop()
 		return ctx, stop
 	}
+
 	go func() { // this goroutine ends when the parent process exits
 		_, _ = parent.Wait() // wait for the parent to exit; its status is irrelevant
 		stop()
@@ -23,7 +24,8 @@ func cancelOnParentExit(ctx context.Context) (context.Context, context.CancelFun
 	return ctx, stop
 }
 
-func requestTermination(p *os.Process) error { return p.Kill() } // kill it: Windows has no equivalent of SIGTERM
+// requestTermination kills p, because Windows has no equivalent of SIGTERM.
+func requestTermination(p *os.Process) error { return p.Kill() }
 
 func exitCode(s *os.ProcessState) int { return s.ExitCode() }
 

@@ -14,7 +14,8 @@ func addFlagHintToStartupError(err error) error {
 		return fmt.Errorf("%w\n--dir chooses another directory, --temp a temporary one", err)
 	}
 	if _, busy := node.IsAddrInUse(err); busy {
-		return fmt.Errorf("%w\nAnother cluster may be running on this machine. --rpc-port 0 --http-port 0 choose free ports", err)
+		return fmt.Errorf("%w\nAnother cluster may be running on this machine. "+
+			"--rpc-port 0 --http-port 0 choose free ports", err)
 	}
 	return err
 }
