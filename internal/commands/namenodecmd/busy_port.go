@@ -21,6 +21,7 @@ func nameClusterOnBusyPort(ctx context.Context, err error, cfg *namenode.Config)
 	if !busy {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, busyPortTimeout)
 	defer cancel()
 	other := control.NewNameNodeClient(control.ClientConfig{Addr: port.Addr, User: cfg.Superuser})
@@ -29,6 +30,7 @@ func nameClusterOnBusyPort(ctx context.Context, err error, cfg *namenode.Config)
 	if probeErr != nil {
 		return err
 	}
+
 	own, _ := journal.ReadClusterInfo(cfg.FS, cfg.NameDirs) // unformatted directories have no cluster
 	if own.ClusterID == reply.Cluster.ClusterID {
 		return fmt.Errorf("a NameNode of this cluster is already running: %w", err)

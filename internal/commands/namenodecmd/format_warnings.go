@@ -49,48 +49,51 @@ type jmxBlockCount struct {
 
 // WarnOfRunningServers prints a warning if running servers still hold files or blocks, which
 // formatting would orphan. It queries the given HTTP addresses and ignores unreachable ones.
-func (t offlineTool) WarnOfRunningServers(ctx context.Context, send HTTPSender, nameNodes, dataNodes []string) {
+func (t offlineTool) WarnOfRunningServers(
+	ctx context.Context, send HTTPSender, nameNodes, dataNodes []string,
+) {
 	ctx, cancel := context.WithTimeout(ctx, jmxQueryTimeout)
 	defer cancel()
-	var named []jmxReport
+
+	// Query the given DataNodes in the background.
+	var dataNodeReports []jmxReport
 	var wg sync.WaitGroup
-	wg.Go(func() { named = send.queryJMXOfAllServers(ctx, dataNodes, "DataNode") })
+	wg.Go(func() { dataNodeReports = send.queryJMXOfAllServers(ctx, dataNodes, "DataNode") })
+
+	// Each NameNode reports its own files, and the blocks of its live DataNodes.
 	inventories := map[string]jmxBlockCount{} // block counts by DataNode HTTP address
-	for i, r := range send.queryJMXOfAllServers(ctx, nameNodes, "NameNode") {
-		t.warnOfJMXQueryError(nameNodes[i], r)
-		if r.TotalFiles > 1 { // the root directory always counts as one file
-			fmt.Fprintf(
-				t.Out,
-				"WARNING: a NameNode is still running at %s. Its cluster %s has %d files and directories in %d blocks.\n",
-				nameNodes[i],
-				r.ClusterID,
-				r.TotalFiles-1,
-				r.TotalBlocks,
-			)
+	for i, report := range send.queryJMXOfAllServers(ctx, nameNodes, "NameNode") {
+		t.warnOfJMXQueryError(nameNodes[i], report)
+		if report.TotalFiles > 1 { // the root directory always counts as one file
+			fmt.Fprintf(t.Out, "WARNING: a NameNode is still running at %s. "+
+				"Its cluster %s has %d files and directories in %d blocks.\n",
+				nameNodes[i], report.ClusterID, report.TotalFiles-1, report.TotalBlocks)
 		}
-		for _, h := range parseJMXBlockCounts(r.LiveNodes) {
-			if strings.HasSuffix(h.InfoAddr, ":0") {
-				h.InfoAddr = h.InfoSecureAddr
+		for _, count := range parseJMXBlockCounts(report.LiveNodes) {
+			if strings.HasSuffix(count.InfoAddr, ":0") {
+				count.InfoAddr = count.InfoSecureAddr
 			}
-			inventories[h.InfoAddr] = jmxBlockCount{NumBlocks: h.NumBlocks, ClusterID: r.ClusterID}
-		}
-	}
-	known := slices.Collect(maps.Keys(inventories))
-	maps.Copy(
-		inventories,
-		blockCountsByDataNode(known, send.queryJMXOfAllServers(ctx, known, "DataNode")),
-	) // prefer DataNodes' own block counts, which are more recent
-	wg.Wait()
-	for i, r := range named {
-		t.warnOfJMXQueryError(dataNodes[i], r)
-	}
-	for address, h := range blockCountsByDataNode(dataNodes, named) {
-		if !isDataNodeAlreadyCounted(ctx, inventories, address) {
-			inventories[address] = h
+			inventories[count.InfoAddr] = jmxBlockCount{NumBlocks: count.NumBlocks, ClusterID: report.ClusterID}
 		}
 	}
 
-	maps.DeleteFunc(inventories, func(_ string, h jmxBlockCount) bool { return h.NumBlocks == 0 })
+	// Prefer the DataNodes' own block counts, which are more recent.
+	known := slices.Collect(maps.Keys(inventories))
+	knownReports := send.queryJMXOfAllServers(ctx, known, "DataNode")
+	maps.Copy(inventories, blockCountsByDataNode(known, knownReports))
+
+	// Add those of the given DataNodes that have not been counted yet.
+	wg.Wait()
+	for i, report := range dataNodeReports {
+		t.warnOfJMXQueryError(dataNodes[i], report)
+	}
+	for address, count := range blockCountsByDataNode(dataNodes, dataNodeReports) {
+		if !isDataNodeAlreadyCounted(ctx, inventories, address) {
+			inventories[address] = count
+		}
+	}
+
+	maps.DeleteFunc(inventories, func(_ string, count jmxBlockCount) bool { return count.NumBlocks == 0 })
 	if len(inventories) == 0 {
 		return
 	}
@@ -99,32 +102,30 @@ func (t offlineTool) WarnOfRunningServers(ctx context.Context, send HTTPSender, 
 			fmt.Fprintf(t.Out, "WARNING: %d more DataNodes are running and hold blocks.\n", len(inventories)-i)
 			break
 		}
-		fmt.Fprintf(
-			t.Out,
-			"WARNING: a DataNode is running at %s and holds %d blocks of cluster %s.\n",
-			address,
-			inventories[address].NumBlocks,
-			inventories[address].ClusterID,
-		)
+		fmt.Fprintf(t.Out, "WARNING: a DataNode is running at %s and holds %d blocks of cluster %s.\n",
+			address, inventories[address].NumBlocks, inventories[address].ClusterID)
 	}
+
 	fmt.Fprint(t.Out, "  A DataNode with such blocks will refuse to serve a new cluster.\n"+keepBlocksHint+
-		"  To discard them, stop each DataNode, and remove the directory current from its directories (dfs.datanode.data.dir).\n")
+		"  To discard them, stop each DataNode, "+
+		"and remove the directory current from its directories (dfs.datanode.data.dir).\n")
 }
 
-func (t offlineTool) warnOfJMXQueryError(address string, r jmxReport) {
-	if r.queryErr != nil {
-		fmt.Fprintf(t.Out, "WARNING: a server is running at %s, but its status is unavailable: %v\n", address, r.queryErr)
+func (t offlineTool) warnOfJMXQueryError(address string, report jmxReport) {
+	if report.queryErr != nil {
+		fmt.Fprintf(t.Out, "WARNING: a server is running at %s, but its status is unavailable: %v\n",
+			address, report.queryErr)
 	}
 }
 
 // blockCountsByDataNode returns the block count of each responding DataNode that has blocks.
 func blockCountsByDataNode(addresses []string, reports []jmxReport) map[string]jmxBlockCount {
 	inventories := map[string]jmxBlockCount{}
-	for i, r := range reports {
-		sum := jmxBlockCount{ClusterID: r.ClusterID}
-		for _, h := range parseJMXBlockCounts(r.VolumeInfo) {
-			sum.ClusterID = cmp.Or(sum.ClusterID, h.ClusterID)
-			sum.NumBlocks += h.NumBlocks
+	for i, report := range reports {
+		sum := jmxBlockCount{ClusterID: report.ClusterID}
+		for _, count := range parseJMXBlockCounts(report.VolumeInfo) {
+			sum.ClusterID = cmp.Or(sum.ClusterID, count.ClusterID)
+			sum.NumBlocks += count.NumBlocks
 		}
 		if sum.NumBlocks > 0 {
 			inventories[addresses[i]] = sum
@@ -136,9 +137,13 @@ func blockCountsByDataNode(addresses []string, reports []jmxReport) map[string]j
 // isDataNodeAlreadyCounted reports whether the map of block counts already has an entry for the
 // given DataNode under one of its IP addresses.
 func isDataNodeAlreadyCounted(ctx context.Context, inventories map[string]jmxBlockCount, address string) bool {
-	host, port, _ := net.SplitHostPort(address)         // cannot fail: a server has responded at this address
-	ips, _ := net.DefaultResolver.LookupHost(ctx, host) // if DNS fails, the warning just lists the DataNode twice
-	return slices.ContainsFunc(ips, func(ip string) bool { return inventories[net.JoinHostPort(ip, port)].NumBlocks > 0 })
+	// SplitHostPort cannot fail, because a server has responded at this address. If DNS fails, the
+	// warning just lists the DataNode twice.
+	host, port, _ := net.SplitHostPort(address)
+	ips, _ := net.DefaultResolver.LookupHost(ctx, host)
+	return slices.ContainsFunc(ips, func(ip string) bool {
+		return inventories[net.JoinHostPort(ip, port)].NumBlocks > 0
+	})
 }
 
 // parseJMXBlockCounts parses a JMX attribute that holds block counts per DataNode or per volume as
@@ -151,13 +156,17 @@ func parseJMXBlockCounts(text string) (all map[string]jmxBlockCount) {
 }
 
 // queryJMXOfAllServers returns each address's JMX report, which is empty if nothing responds.
-func (send HTTPSender) queryJMXOfAllServers(ctx context.Context, addresses []string, jmxService string) []jmxReport {
-	reports, slots := make([]jmxReport, len(addresses)), make(chan struct{}, maxConcurrentQueries)
+func (send HTTPSender) queryJMXOfAllServers(
+	ctx context.Context, addresses []string, jmxService string,
+) []jmxReport {
+	reports := make([]jmxReport, len(addresses))
+	slots := make(chan struct{}, maxConcurrentQueries)
 	var wg sync.WaitGroup
 	for i, address := range addresses {
 		slots <- struct{}{}
 		wg.Go(func() {
-			reports[i] = send.queryJMX(ctx, fmt.Sprintf("http://%s/jmx?qry=Hadoop:service=%s,name=%[2]sInfo", address, jmxService))
+			url := fmt.Sprintf("http://%s/jmx?qry=Hadoop:service=%s,name=%[2]sInfo", address, jmxService)
+			reports[i] = send.queryJMX(ctx, url)
 			<-slots
 		})
 	}
@@ -171,6 +180,7 @@ func (send HTTPSender) queryJMX(ctx context.Context, url string) jmxReport {
 		return jmxReport{}
 	}
 	req.Host = "localhost" // servers check the Host header and always accept localhost
+
 	reply, err := send(req)
 	if _, absent := errors.AsType[*net.OpError](err); absent || ctx.Err() != nil && err != nil {
 		return jmxReport{}
@@ -178,11 +188,14 @@ func (send HTTPSender) queryJMX(ctx context.Context, url string) jmxReport {
 		return jmxReport{queryErr: err}
 	}
 	defer reply.Body.Close()
+
 	if reply.StatusCode == http.StatusUnauthorized || reply.StatusCode == http.StatusForbidden {
 		return jmxReport{queryErr: errors.New(reply.Status)}
 	}
+
 	var response struct{ Beans []jmxReport }
-	if json.NewDecoder(io.LimitReader(reply.Body, maxJMXResponseBytes)).Decode(&response) != nil || len(response.Beans) == 0 {
+	err = json.NewDecoder(io.LimitReader(reply.Body, maxJMXResponseBytes)).Decode(&response)
+	if err != nil || len(response.Beans) == 0 {
 		return jmxReport{}
 	}
 	return response.Beans[0]

@@ -50,19 +50,23 @@ type importCommand struct {
 
 func runImport(ctx context.Context, a *program.App, args []string) int {
 	c := importCommand{out: a.Stdout, log: a.Stderr, dropHint: "add --" + dropFlag}
-	f := a.NewFlagSet("import", importHelp, "DIR")
-	f.BoolVar(&c.dryRun, "dry-run", false, "only report what is there, and what can't be carried over")
-	f.BoolVar(&c.drop, dropFlag, false, "leave out what can't be carried over, such as symbolic links")
-	f.StringArrayVar(&c.journalDirs, "journal", nil,
+	flags := a.NewFlagSet("import", importHelp, "DIR")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "only report what is there, and what can't be carried over")
+	flags.BoolVar(&c.drop, dropFlag, false, "leave out what can't be carried over, such as symbolic links")
+	flags.StringArrayVar(&c.journalDirs, "journal", nil,
 		"also read edits from `DIR`, a JournalNode's or an edits directory; may be repeated")
-	conf, cfg, code, done := parseFormatCommandArgs(a, f, args)
+	conf, cfg, code, done := parseFormatCommandArgs(a, flags, args)
 	if done {
 		return code
 	}
-	c.conf, c.cfg, c.dir = conf, cfg, f.Arg(0)
+
+	c.conf = conf
+	c.cfg = cfg
+	c.dir = flags.Arg(0)
 	if err := c.run(ctx); err != nil {
 		return a.ReportFailure("import", err, program.ExitFailed)
 	}
+
 	if !c.dryRun {
 		fmt.Fprintf(a.Stdout, "Start the NameNode with: %s run%s\n",
 			a.InvocationName(), a.FormatConfigFlags())
@@ -82,10 +86,13 @@ func (c *importCommand) run(ctx context.Context) error {
 			return err
 		}
 	}
+
+	// A dry run reports an unusable target as a warning, and goes on.
 	targetErr := checkImportTarget(c.cfg, target)
 	if targetErr != nil && !c.dryRun {
 		return targetErr
 	}
+
 	opt, err := c.chooseSources(target)
 	if err != nil {
 		return err
@@ -98,6 +105,7 @@ func (c *importCommand) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w\nNothing was written.", err)
 	}
+
 	if targetErr != nil {
 		result.Warnings = append(result.Warnings, targetErr.Error())
 	}
@@ -114,6 +122,7 @@ func (c *importCommand) run(ctx context.Context) error {
 		fmt.Fprintln(c.out, "Dry run: nothing was written.")
 		return nil
 	}
+
 	fmt.Fprintln(c.log, "saving the fsimage")
 	if err := result.Save(target); err != nil {
 		return err
@@ -121,6 +130,7 @@ func (c *importCommand) run(ctx context.Context) error {
 	if _, err := target.Commit(c.out); err != nil {
 		return err
 	}
+
 	fmt.Fprintf(c.out, "Imported into %s in %.1f s.\n"+
 		"You can return to Hadoop until you run: hdfs dfsadmin -rollingUpgrade finalize\n",
 		strings.Join(c.cfg.NameDirs, ", "), time.Since(start).Seconds())
@@ -133,13 +143,15 @@ func checkImportTarget(cfg namenode.Config, target *importer.Target) error {
 	if err := rejectNonRedoubtNameDirs(&cfg); err != nil {
 		return err
 	}
+
 	empty, err := journal.NeedsFormat(cfg.FS, target.NameDirs, target.EditsDirs)
 	if err != nil {
 		return err
 	}
 	if !empty {
 		return fmt.Errorf("the target %s is not empty, and was left unchanged: "+
-			"start the NameNode if it holds an earlier import, or else set dfs.namenode.name.dir to an empty directory",
+			"start the NameNode if it holds an earlier import, "+
+			"or else set dfs.namenode.name.dir to an empty directory",
 			strings.Join(slices.Concat(target.NameDirs, target.EditsDirs), ", "))
 	}
 	return checkNameDirsUnused(&cfg)
@@ -148,8 +160,12 @@ func checkImportTarget(cfg namenode.Config, target *importer.Target) error {
 // chooseSources returns the directories from the command line, and those of Hadoop's that the
 // configuration names. Any of them may hold the newest edits.
 func (c *importCommand) chooseSources(target *importer.Target) (importer.Options, error) {
-	opt := importer.Options{FS: c.cfg.FS, Progress: c.showProgress,
-		CaptureOpenFiles: c.cfg.Files.Snapshots.CaptureOpenFiles}
+	opt := importer.Options{
+		FS:               c.cfg.FS,
+		Progress:         c.showProgress,
+		CaptureOpenFiles: c.cfg.Files.Snapshots.CaptureOpenFiles,
+	}
+
 	for i, dir := range slices.Concat([]string{c.dir}, target.HadoopDirs, c.journalDirs) {
 		dir, err := filepath.Abs(strings.TrimPrefix(dir, "file://"))
 		if err != nil {
@@ -198,13 +214,14 @@ func (c *importCommand) showProgress(step string, done, total int64) {
 	c.step, c.lastShown = step, time.Now()
 }
 
-func (c *importCommand) printReport(r *importer.Result) {
-	src, counts := r.Source, r.State.Counts()
+func (c *importCommand) printReport(result *importer.Result) {
+	src, counts := result.Source, result.State.Counts()
 	zones := 0
-	r.State.ForEachEncryptionZone(0, func(dfs.InodeID) bool {
+	result.State.ForEachEncryptionZone(0, func(dfs.InodeID) bool {
 		zones++
 		return true
 	})
+
 	printRow := func(name string, value any) { fmt.Fprintf(c.out, "%-19s %v\n", name+":", value) }
 	printRow("Cluster", src.Cluster.ClusterID)
 	printRow("Block pool", src.Cluster.PoolID)
@@ -216,22 +233,23 @@ func (c *importCommand) printReport(r *importer.Result) {
 	printRow("Blocks", counts.Blocks)
 	printRow("Snapshots", counts.Snapshots)
 	printRow("Encryption zones", zones)
-	printRow("Delegation tokens", tokens.CountTokens(r.State.ForEachSetting))
+	printRow("Delegation tokens", tokens.CountTokens(result.State.ForEachSetting))
 
 	var settings, losses []string
-	for _, w := range c.conf.SettingWarnings() {
-		settings = append(settings, strings.Join(w.Keys, ", ")+": "+w.Message)
+	for _, warning := range c.conf.SettingWarnings() {
+		settings = append(settings, strings.Join(warning.Keys, ", ")+": "+warning.Message)
 	}
-	for _, loss := range r.Losses {
+	for _, loss := range result.Losses {
 		losses = append(losses, loss.Kind+": "+loss.What)
 	}
+
 	printList := func(title string, lines []string) {
 		if len(lines) > 0 {
 			fmt.Fprintf(c.out, "\n%s:\n  %s\n", title, strings.Join(lines, "\n  "))
 		}
 	}
 	printList("Settings that have no effect", settings)
-	printList("Warnings", r.Warnings)
+	printList("Warnings", result.Warnings)
 	printList("Can't be carried over", losses)
 	fmt.Fprintln(c.out)
 }
@@ -246,12 +264,21 @@ func importIfRequested(ctx context.Context, a *program.App, conf *config.Conf, c
 	default:
 		return fmt.Errorf("%s=%s: want true, false or %s", importEnv, value, dropFlag)
 	}
+
 	target := resolveImportTarget(cfg)
 	if needed, err := target.NeedsImport(); !needed {
 		return err
 	}
-	c := importCommand{conf: conf, cfg: *cfg, dir: target.HadoopDirs[0], out: a.Stderr, log: a.Stderr,
-		drop: value == dropFlag, dropHint: "set " + importEnv + "=" + dropFlag}
+
+	c := importCommand{
+		conf:     conf,
+		cfg:      *cfg,
+		dir:      target.HadoopDirs[0],
+		drop:     value == dropFlag,
+		dropHint: "set " + importEnv + "=" + dropFlag,
+		out:      a.Stderr,
+		log:      a.Stderr,
+	}
 	defer debug.FreeOSMemory() // the NameNode loads its own copy
 	return c.run(ctx)
 }

@@ -11,20 +11,21 @@ import (
 // runJournalNode runs a JournalNode. In a cluster with two NameNodes, one JournalNode is the third
 // Raft voter. Any other JournalNode is not needed and stays idle.
 func runJournalNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
-	f := a.NewFlagSet(
-		"journalnode",
-		"Runs a JournalNode until Ctrl-C or SIGTERM. In a cluster with two NameNodes, one\nJournalNode is the third Raft voter and stores the edit log in\ndfs.journalnode.edits.dir. Additional JournalNodes stay idle.",
-	)
-	logs := a.AddLogFlags(f)
-	rollBack := addRollingUpgradeFlag(f)
-	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, nnconfig.JournalNodeSettings)
+	flags := a.NewFlagSet("journalnode",
+		"Runs a JournalNode until Ctrl-C or SIGTERM. In a cluster with two NameNodes, one\n"+
+			"JournalNode is the third Raft voter and stores the edit log in\n"+
+			"dfs.journalnode.edits.dir. Additional JournalNodes stay idle.")
+	newLog := a.AddLogFlags(flags)
+	rollBack := addRollingUpgradeFlag(flags)
+	conf, code, done := a.ParseFlagsAndLoadConfig(flags, args, nnconfig.JournalNodeSettings)
 	if done {
 		return code
 	}
-	log, err := logs()
+	log, err := newLog()
 	if err != nil {
 		return a.ReportFailure("journalnode", err, program.ExitUsage)
 	}
+
 	idle, err := nnconfig.IdleJournalNodeConfig(conf)
 	if err != nil {
 		return a.ReportFailure("journalnode", err, program.ExitUsage)
@@ -41,6 +42,7 @@ func runJournalNode(ctx context.Context, a *program.App, args []string, onStarte
 		}
 		return program.ExitOK
 	}
+
 	cfg, err := nnconfig.ServerConfig(conf, log.Logger)
 	if err != nil {
 		return a.ReportFailure("journalnode", err, program.ExitUsage)
@@ -49,9 +51,11 @@ func runJournalNode(ctx context.Context, a *program.App, args []string, onStarte
 	cfg.NameNode.RollBackUpgrade = *rollBack
 	conf.LogWarnings(log.Logger)
 	conf.LogDataDirs(log.Logger, "dfs.journalnode.edits.dir")
+
 	if onStarted == nil || !isUnformatted(&cfg.NameNode) {
 		return serveNameNode(ctx, a, conf, cfg, true, onStarted)
 	}
+
 	// Report readiness before waiting for a NameNode, because scripts start the NameNodes only
 	// after the JournalNodes are up.
 	cfg.Prepare = func(context.Context) error {

@@ -16,11 +16,12 @@ import (
 // fails, so one name directory with a layout version suffices, even if Hadoop wrote it.
 func PrintMetadataVersion(_ context.Context, a *program.App, args []string) int {
 	const command = "-metadataVersion"
-	f := a.NewFlagSet(command, "Prints the layout versions of the name directories and of this program.")
-	_, cfg, code, done := parseOfflineCommandArgs(a, f, args)
+	flags := a.NewFlagSet(command, "Prints the layout versions of the name directories and of this program.")
+	_, cfg, code, done := parseOfflineCommandArgs(a, flags, args)
 	if done {
 		return code
 	}
+
 	if err := commitImport(a, &cfg); err != nil {
 		return a.ReportFailure(command, err, program.ExitFailed)
 	}
@@ -28,6 +29,7 @@ func PrintMetadataVersion(_ context.Context, a *program.App, args []string) int 
 	if isUnformatted(&cfg) {
 		return a.ReportFailure(command, fmt.Errorf("%s: not formatted", dirs), program.ExitFailed)
 	}
+
 	failure := fmt.Errorf("%s: no VERSION file holds a layoutVersion", dirs)
 	for _, dir := range cfg.NameDirs {
 		text, err := vfs.ReadFile(cfg.FS, path.Join(dir, "current", "VERSION"), 64<<10)

@@ -30,16 +30,26 @@ const exitEditLogFailed = 3
 // server once that has started, or with nil for a JournalNode that is idle or has no data yet.
 func New(started func(*server.Server)) *program.App {
 	return &program.App{
-		Name: "namenode", Summary: "the NameNode of an HDFS cluster",
-		Reads: config.NameNode, Load: nnconfig.Load,
+		Name:     "namenode",
+		Summary:  "the NameNode of an HDFS cluster",
+		Reads:    config.NameNode,
+		Load:     nnconfig.Load,
 		RunFlags: []string{"-rollingupgrade"},
 		Commands: []program.Command{
 			{Name: "format", Summary: "format the name directories of a new cluster", Run: runFormat},
 			{Name: "import", Summary: "convert the name directory of a Hadoop NameNode", Run: runImport},
-			{Name: "bootstrapStandby", Summary: "initialize the name directories of an additional NameNode in an HA cluster", Run: runBootstrapStandby},
-			{Name: "run", Summary: "run the NameNode until it is interrupted", Run: func(ctx context.Context, a *program.App, args []string) int {
-				return runNameNode(ctx, a, args, started)
-			}},
+			{
+				Name:    "bootstrapStandby",
+				Summary: "initialize the name directories of an additional NameNode in an HA cluster",
+				Run:     runBootstrapStandby,
+			},
+			{
+				Name:    "run",
+				Summary: "run the NameNode until it is interrupted",
+				Run: func(ctx context.Context, a *program.App, args []string) int {
+					return runNameNode(ctx, a, args, started)
+				},
+			},
 			{
 				Name:    "journalnode",
 				Summary: "run a JournalNode, the third Raft voter in a cluster with two NameNodes",
@@ -47,26 +57,35 @@ func New(started func(*server.Server)) *program.App {
 					return runJournalNode(ctx, a, args, started)
 				},
 			},
-			program.NewCheckCommand(addCheckFlags, func(c *config.Conf) (program.Requirements, error) {
-				cfg, err := nnconfig.ServerConfig(c, slog.New(slog.DiscardHandler))
-				if err != nil {
-					return program.Requirements{}, err
-				}
-				return program.Requirements{
-					PortPrefix: "NameNode's ", Ports: map[string]string{"RPC": cfg.RPC, "service RPC": cfg.Service},
-					HTTP: cfg.HTTP, Web: cfg.Web, Security: cfg.Security,
-
-					ReplacesHadoop: len(resolveImportTarget(&cfg.NameNode).HadoopDirs) > 0,
-				}, nil
-			}),
+			program.NewCheckCommand(addCheckFlags, serverRequirements),
 			program.NewHealthCommand(func(c *config.Conf) (string, node.WebConfig, error) {
 				cfg, err := nnconfig.ServerConfig(c, slog.New(slog.DiscardHandler))
 				return cfg.HTTP, cfg.Web, err
 			}),
 			{Name: "checkpoint", Summary: "write a new fsimage for a stopped NameNode", Run: runCheckpoint},
-			{Name: "recover", Summary: "find corruption in the name directories and offer repairs", Run: runRecover},
+			{
+				Name:    "recover",
+				Summary: "find corruption in the name directories and offer repairs",
+				Run:     runRecover,
+			},
 		},
 	}
+}
+
+// serverRequirements returns what "check" verifies for a NameNode with the given configuration.
+func serverRequirements(conf *config.Conf) (program.Requirements, error) {
+	cfg, err := nnconfig.ServerConfig(conf, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return program.Requirements{}, err
+	}
+	return program.Requirements{
+		PortPrefix:     "NameNode's ",
+		Ports:          map[string]string{"RPC": cfg.RPC, "service RPC": cfg.Service},
+		HTTP:           cfg.HTTP,
+		Web:            cfg.Web,
+		Security:       cfg.Security,
+		ReplacesHadoop: len(resolveImportTarget(&cfg.NameNode).HadoopDirs) > 0,
+	}, nil
 }
 
 // reportErrorAndGetExitCode reports err, if any, and returns the command's exit code.
@@ -83,16 +102,17 @@ func reportErrorAndGetExitCode(a *program.App, name string, err error) int {
 }
 
 // addCheckFlags defines the flags that "check" shares with "run".
-func addCheckFlags(a *program.App, f *pflag.FlagSet) program.ConfigLoader {
-	nameDirs := addNameDirFlag(f)
+func addCheckFlags(a *program.App, flags *pflag.FlagSet) program.ConfigLoader {
+	nameDirs := addNameDirFlag(flags)
 	return func(args []string) (*config.Conf, int, bool) {
-		return a.ParseFlagsAndLoadConfig(f, args, nameDirs)
+		return a.ParseFlagsAndLoadConfig(flags, args, nameDirs)
 	}
 }
 
 // addNameDirFlag defines the flag --name-dir, and returns a function that turns it into settings.
-func addNameDirFlag(f *pflag.FlagSet) func() []string {
-	dirs := f.StringArray("name-dir", nil, "use the name directory `DIR` instead of the configured ones; may be repeated")
+func addNameDirFlag(flags *pflag.FlagSet) func() []string {
+	dirs := flags.StringArray("name-dir", nil,
+		"use the name directory `DIR` instead of the configured ones; may be repeated")
 	return func() []string {
 		if len(*dirs) == 0 {
 			return nil
@@ -103,12 +123,15 @@ func addNameDirFlag(f *pflag.FlagSet) func() []string {
 
 // parseOfflineCommandArgs parses the flags and loads the configuration for a command that works on
 // a stopped NameNode.
-func parseOfflineCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (conf *config.Conf, cfg namenode.Config, exitCode int, mustExit bool) {
-	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, addNameDirFlag(f))
+func parseOfflineCommandArgs(
+	a *program.App, flags *pflag.FlagSet, args []string,
+) (conf *config.Conf, cfg namenode.Config, exitCode int, mustExit bool) {
+	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(flags, args, addNameDirFlag(flags))
 	if !mustExit {
 		var err error
 		if cfg, err = nnconfig.NameNodeConfigWithHA(conf, slog.New(slog.DiscardHandler)); err != nil {
-			return conf, cfg, a.ReportFailure(strings.TrimPrefix(f.Name(), a.InvocationName()+" "), err, program.ExitUsage), true
+			command := strings.TrimPrefix(flags.Name(), a.InvocationName()+" ")
+			return conf, cfg, a.ReportFailure(command, err, program.ExitUsage), true
 		}
 	}
 	return conf, cfg, exitCode, mustExit
@@ -116,12 +139,15 @@ func parseOfflineCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (c
 
 // parseFormatCommandArgs parses the flags of "namenode format" and loads the configuration. It
 // reports every configuration error that would later keep the NameNode from starting.
-func parseFormatCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (conf *config.Conf, cfg namenode.Config, exitCode int, mustExit bool) {
-	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, addNameDirFlag(f))
+func parseFormatCommandArgs(
+	a *program.App, flags *pflag.FlagSet, args []string,
+) (conf *config.Conf, cfg namenode.Config, exitCode int, mustExit bool) {
+	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(flags, args, addNameDirFlag(flags))
 	if mustExit {
 		return conf, cfg, exitCode, true
 	}
-	command := strings.TrimPrefix(f.Name(), a.InvocationName()+" ")
+
+	command := strings.TrimPrefix(flags.Name(), a.InvocationName()+" ")
 	log := slog.New(slog.DiscardHandler)
 	_, err := nnconfig.ServerConfig(conf, log)
 	if err != nil && hasOnlyUnreadableFileErrors(err) {
@@ -129,6 +155,7 @@ func parseFormatCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (co
 		fmt.Fprintf(a.Stderr, "WARNING: the NameNode can't start with this configuration: %v\n", err)
 		err = nil
 	}
+
 	if err == nil {
 		cfg, err = nnconfig.NameNodeConfigWithHA(conf, log)
 	}
@@ -141,7 +168,8 @@ func parseFormatCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (co
 // hasOnlyUnreadableFileErrors reports whether all errors in err are missing or unreadable files.
 func hasOnlyUnreadableFileErrors(err error) bool {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		return !slices.ContainsFunc(joined.Unwrap(), func(e error) bool { return !hasOnlyUnreadableFileErrors(e) })
+		isOtherError := func(err error) bool { return !hasOnlyUnreadableFileErrors(err) }
+		return !slices.ContainsFunc(joined.Unwrap(), isOtherError)
 	}
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 }

@@ -50,10 +50,12 @@ func (t offlineTool) formatCommand(subcommand string) string {
 func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 	switch {
 	case journal.IsUnformattedError(err) && cfg.Group != nil:
-		return fmt.Errorf("%w\nOnly for the first NameNode of a new cluster, run: %s\nTo join the other NameNodes, run: %s",
+		return fmt.Errorf("%w\nOnly for the first NameNode of a new cluster, run: %s\n"+
+			"To join the other NameNodes, run: %s",
 			err, t.formatCommand("format"), t.formatCommand("bootstrapStandby"))
 	case journal.IsUnformattedError(err):
-		return fmt.Errorf("%w\n%s: create a new cluster there with: %s", err, strings.Join(cfg.NameDirs, ", "), t.formatCommand("format"))
+		return fmt.Errorf("%w\n%s: create a new cluster there with: %s",
+			err, strings.Join(cfg.NameDirs, ", "), t.formatCommand("format"))
 	case journal.NeedsRepair(err) && cfg.Group != nil && cfg.Group.Name == cfg.Group.Journal:
 		return fmt.Errorf("%w\n%s", err, formatJournalNodeAdvice(cfg))
 	case journal.NeedsRepair(err) && cfg.Group != nil:
@@ -62,8 +64,9 @@ func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 	case journal.NeedsRepair(err):
 		return fmt.Errorf("%w\nTo see the possible repairs, run: %s", err, t.formatCommand("recover"))
 	case errors.Is(err, syscall.ENOSPC):
-		return fmt.Errorf("%w\nNo edit is lost. Free a few megabytes on the disk of %s, without removing anything from "+
-			"its subdirectory current, and start again", err, strings.Join(cfg.NameDirs, " or "))
+		return fmt.Errorf("%w\nNo edit is lost. Free a few megabytes on the disk of %s, "+
+			"without removing anything from its subdirectory current, and start again",
+			err, strings.Join(cfg.NameDirs, " or "))
 	case isDeniedInNameDir(err, cfg):
 		return fmt.Errorf("%w\nNo edit is lost: %s", err, journal.PermissionAdvice)
 	}
@@ -94,7 +97,8 @@ func formatJournalNodeAdvice(cfg *namenode.Config) string {
 		"move this JournalNode's files aside, and start it again:"
 	for _, dir := range cfg.NameDirs {
 		aside := path.Join(dir, journal.DiscardedName) + "." + time.Now().Format("20060102-150405")
-		advice += fmt.Sprintf("\n  mv %s %s", shellquote.Quote(path.Join(dir, "current")), shellquote.Quote(aside))
+		advice += fmt.Sprintf("\n  mv %s %s",
+			shellquote.Quote(path.Join(dir, "current")), shellquote.Quote(aside))
 	}
 	return advice
 }
@@ -121,23 +125,29 @@ func (t offlineTool) reportDiscarded(cfg *namenode.Config) func() {
 // Format initializes the name directories of a new, empty cluster.
 func (t offlineTool) Format(cfg *namenode.Config, clusterID string, force bool) error {
 	defer t.reportDiscarded(cfg)()
+
 	dirs, edits := cfg.NameDirs, cfg.Durable.EditsDirs
-	_, err := namenode.FormatWithCallback(cfg.FS, dirs, edits, clusterID, force, func(info dfs.ClusterInfo) {
-		for _, d := range slices.Concat(dirs, slices.DeleteFunc(slices.Clone(edits), func(d string) bool { return slices.Contains(dirs, d) })) {
-			fmt.Fprintf(t.Out, "formatted %s for cluster %s, block pool %s\n", d, info.ClusterID, info.PoolID)
+	printFormatted := func(info dfs.ClusterInfo) {
+		isNameDir := func(dir string) bool { return slices.Contains(dirs, dir) }
+		editsOnly := slices.DeleteFunc(slices.Clone(edits), isNameDir)
+		for _, dir := range slices.Concat(dirs, editsOnly) {
+			fmt.Fprintf(t.Out, "formatted %s for cluster %s, block pool %s\n", dir, info.ClusterID, info.PoolID)
 		}
-	})
+	}
+	_, err := namenode.FormatWithCallback(cfg.FS, dirs, edits, clusterID, force, printFormatted)
 	return err
 }
 
-const keepBlocksHint = "  To keep their files, don't format: start the NameNode with its old directory (dfs.namenode.name.dir).\n"
+const keepBlocksHint = "  To keep their files, don't format: " +
+	"start the NameNode with its old directory (dfs.namenode.name.dir).\n"
 
 // WarnOfLocalBlocks prints a warning for each local DataNode volume that holds blocks, because
 // formatting the NameNode orphans them.
 func (t offlineTool) WarnOfLocalBlocks(fs vfs.FS, volumes []string) {
 	for _, dir := range volumes {
 		if cluster, blocks, err := blockstore.InspectVolume(fs, dir); err == nil && blocks > 0 {
-			fmt.Fprintf(t.Out, "WARNING: %s holds %d blocks of cluster %s. The DataNode will refuse to serve a new cluster from there.\n"+keepBlocksHint+
+			fmt.Fprintf(t.Out, "WARNING: %s holds %d blocks of cluster %s. "+
+				"The DataNode will refuse to serve a new cluster from there.\n"+keepBlocksHint+
 				"  To discard them, remove %s/current before the DataNode starts.\n", dir, blocks, cluster, dir)
 		}
 	}
@@ -150,9 +160,11 @@ func (t offlineTool) ConfirmReformat(cfg *namenode.Config, in io.Reader) (bool, 
 	if empty || err != nil {
 		return false, err
 	}
+
 	answers := bufio.NewScanner(in)
 	for range maxFormatPrompts {
-		fmt.Fprintf(t.Out, "Re-format filesystem in Storage Directory %s ? All files of the cluster are lost then. (Y or N) ", strings.Join(cfg.NameDirs, ", "))
+		fmt.Fprintf(t.Out, "Re-format filesystem in Storage Directory %s ? "+
+			"All files of the cluster are lost then. (Y or N) ", strings.Join(cfg.NameDirs, ", "))
 		if !answers.Scan() {
 			fmt.Fprintln(t.Out)
 			return false, answers.Err()
@@ -179,12 +191,15 @@ func (t offlineTool) FormatIfEmpty(ctx context.Context, cfg *namenode.Config) er
 	if namenode.IsRollingBack(cfg) {
 		return nil // startup completes the rollback
 	}
+
 	if err := checkNameDirsUnused(cfg); err != nil {
 		if cfg.Group != nil && len(journal.ListDiscarded(cfg.FS, cfg.NameDirs)) > 0 {
-			return t.bootstrapFromActive(ctx, cfg, *cfg.Group) // it was interrupted while it joined a new group
+			// The NameNode was interrupted while it joined a new Raft group.
+			return t.bootstrapFromActive(ctx, cfg, *cfg.Group)
 		}
 		return err
 	}
+
 	if cfg.Group != nil {
 		founder, err := ha.DiscoverGroup(ctx, *cfg.Group)
 		if err != nil {
@@ -204,15 +219,19 @@ func (t offlineTool) FormatIfEmpty(ctx context.Context, cfg *namenode.Config) er
 // that the wrong volume is mounted. It ignores hidden files, lost+found and files left by an
 // earlier start of the NameNode.
 func checkNameDirsUnused(cfg *namenode.Config) error {
+	ownNames := []string{"current", "in_use.lock", "logs", "lost+found", importer.MarkerFile}
 	dirs := slices.Concat(cfg.NameDirs, cfg.Durable.EditsDirs)
 	for _, dir := range dirs {
 		entries, _ := cfg.FS.ReadDir(dir) // ignore errors: formatting reports an unreadable directory
-		for _, e := range entries {
-			ours := slices.ContainsFunc(dirs, func(d string) bool { return strings.HasPrefix(path.Clean(d)+"/", path.Join(dir, e.Name)+"/") })
-			ours = ours || strings.HasPrefix(e.Name, journal.DiscardedName+".")
-			if !ours && !strings.HasPrefix(e.Name, ".") &&
-				!slices.Contains([]string{"current", "in_use.lock", "logs", "lost+found", importer.MarkerFile}, e.Name) {
-				return fmt.Errorf("name directory %s is not empty: it holds %s. It was left unchanged: choose an empty directory", dir, e.Name)
+		for _, entry := range entries {
+			holdsConfiguredDir := slices.ContainsFunc(dirs, func(other string) bool {
+				return strings.HasPrefix(path.Clean(other)+"/", path.Join(dir, entry.Name)+"/")
+			})
+			isDiscarded := strings.HasPrefix(entry.Name, journal.DiscardedName+".")
+			isHidden := strings.HasPrefix(entry.Name, ".")
+			if !holdsConfiguredDir && !isDiscarded && !isHidden && !slices.Contains(ownNames, entry.Name) {
+				return fmt.Errorf("name directory %s is not empty: it holds %s. "+
+					"It was left unchanged: choose an empty directory", dir, entry.Name)
 			}
 		}
 	}
@@ -223,22 +242,25 @@ func checkNameDirsUnused(cfg *namenode.Config) error {
 // NameNode receives the namespace later, when it starts.
 func (t offlineTool) BootstrapStandby(ctx context.Context, cfg *namenode.Config, force bool) error {
 	if cfg.Group == nil {
-		return fmt.Errorf("only one NameNode is configured: list the others in dfs.ha.namenodes.NAME, or create a new cluster with: %s",
-			t.formatCommand("format"))
+		return fmt.Errorf("only one NameNode is configured: list the others in dfs.ha.namenodes.NAME, "+
+			"or create a new cluster with: %s", t.formatCommand("format"))
 	}
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
+
 	if force {
 		// In HDFS, one NameNode rolls an upgrade back, and the others run this command.
 		report := t.reportDiscarded(cfg)
 		if isRollback, err := namenode.JoinRollback(ctx, cfg); isRollback || err != nil {
 			report()
 			if err == nil {
-				fmt.Fprintf(t.Out, "The upgrade is rolled back. To join the HA cluster, start this NameNode with: %s\n", t.formatCommand("run"))
+				fmt.Fprintf(t.Out, "The upgrade is rolled back. "+
+					"To join the HA cluster, start this NameNode with: %s\n", t.formatCommand("run"))
 			}
 			return err
 		}
 	}
+
 	opt := *cfg.Group
 	opt.Overwrite = force
 	opt.OnWait = func(reason string) {
@@ -256,13 +278,15 @@ func (t offlineTool) BootstrapStandby(ctx context.Context, cfg *namenode.Config,
 // bootstrapFromActive waits for an active NameNode and initializes a new standby's directories.
 func (t offlineTool) bootstrapFromActive(ctx context.Context, cfg *namenode.Config, opt ha.Options) error {
 	defer t.reportDiscarded(cfg)()
+
 	target := resolveImportTarget(cfg)
 	if err := target.Prepare(); err != nil {
 		return err
 	}
 	cluster, err := ha.Bootstrap(ctx, cfg.FS, target.NameDirs, target.EditsDirs, opt)
 	if dfs.Is(err, dfs.AlreadyExists) {
-		return fmt.Errorf("%w\nNothing was changed. To move the data there aside: %s", err, t.formatCommand("bootstrapStandby --force"))
+		return fmt.Errorf("%w\nNothing was changed. To move the data there aside: %s",
+			err, t.formatCommand("bootstrapStandby --force"))
 	}
 	if err == nil {
 		_, err = target.Commit(t.Out)
@@ -270,6 +294,7 @@ func (t offlineTool) bootstrapFromActive(ctx context.Context, cfg *namenode.Conf
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(t.Out, "%s is ready for NameNode %s of cluster %s, block pool %s\n",
 		strings.Join(cfg.NameDirs, ", "), cfg.Group.Name, cluster.ClusterID, cluster.PoolID)
 	return nil
@@ -283,6 +308,7 @@ func (t offlineTool) Checkpoint(ctx context.Context, cfg namenode.Config) error 
 	if err != nil {
 		return t.addRecoveryAdvice(err, &cfg)
 	}
+
 	txid := nn.LastTxID()
 	if err := nn.Close(); err != nil {
 		return err
@@ -310,16 +336,23 @@ This NameNode is part of an HA cluster. If a majority of its Raft group is perma
 
 // Recover implements "namenode recover". For an HA NameNode, one repair is to leave the Raft group.
 func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice string, in io.Reader) error {
-	dirs := journal.Repairer{FS: cfg.FS, Names: cfg.NameDirs, Edits: cfg.Durable.EditsDirs, InitialState: namenode.InitialState}
+	repairer := journal.Repairer{
+		FS:           cfg.FS,
+		Names:        cfg.NameDirs,
+		Edits:        cfg.Durable.EditsDirs,
+		InitialState: namenode.InitialState,
+	}
 	if cfg.Group == nil {
-		return journal.RunRecoveryTool(dirs, choice, in, t.Out)
+		return journal.RunRecoveryTool(repairer, choice, in, t.Out)
 	}
 
-	dirs.Advice = t.formatStandbyAdvice() + "\nThat loses nothing. Repair the files here only if the other NameNodes are lost."
+	repairer.Advice = t.formatStandbyAdvice() +
+		"\nThat loses nothing. Repair the files here only if the other NameNodes are lost."
 	if choice != leaveGroupChoice && choice != rollbackAloneChoice {
-		if err := journal.RunRecoveryTool(dirs, choice, in, t.Out); err != nil || choice != "" {
+		if err := journal.RunRecoveryTool(repairer, choice, in, t.Out); err != nil || choice != "" {
 			return err
 		}
+
 		fmt.Fprintf(t.Out, leaveGroupPrompt+"Type %[1]s to do that now (empty: cancel) ", leaveGroupChoice)
 		line, err := bufio.NewReader(in).ReadString('\n')
 		if strings.TrimSpace(line) != leaveGroupChoice || err != nil && err != io.EOF {
@@ -328,13 +361,17 @@ func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice st
 		}
 		choice = leaveGroupChoice
 	}
+
+	// Both choices found a new Raft group, so no peer of the old group may be running.
 	alive, err := ha.RunningPeers(ctx, *cfg.Group)
 	if err != nil {
 		return err
 	}
 	if len(alive) > 0 {
-		return dfs.Errorf(dfs.IllegalState, "still running: %s. Stop them first: there must never be two Raft groups in one cluster", strings.Join(alive, ", "))
+		return dfs.Errorf(dfs.IllegalState, "still running: %s. "+
+			"Stop them first: there must never be two Raft groups in one cluster", strings.Join(alive, ", "))
 	}
+
 	if choice == rollbackAloneChoice {
 		defer t.reportDiscarded(&cfg)()
 		cfg = cfg.WithDefaults()
@@ -345,8 +382,9 @@ func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice st
 	if err != nil {
 		return errors.Join(errors.New("the NameNode did not leave the Raft group"), err)
 	}
-	fmt.Fprintf(t.Out, "%s: done. This NameNode bootstraps a new Raft group when it starts; reinitialize the others with: %s bootstrapStandby --force\n",
-		choice, t.Program)
+
+	fmt.Fprintf(t.Out, "%s: done. This NameNode bootstraps a new Raft group when it starts; "+
+		"reinitialize the others with: %s bootstrapStandby --force\n", choice, t.Program)
 	return nil
 }
 
@@ -360,8 +398,10 @@ func (t offlineTool) leaveGroup(ctx context.Context, cfg namenode.Config) error 
 	case !report.Recoverable:
 		return fmt.Errorf("%s\nFirst choose a repair with: %s", report.Problem, t.formatCommand("recover"))
 	case report.LastDurable == 0:
-		return errors.New("it has never received the namespace, so the new group would be empty. Choose another NameNode")
+		return errors.New("it has never received the namespace, so the new group would be empty. " +
+			"Choose another NameNode")
 	}
+
 	if err := ha.LeaveGroup(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, cfg.Group.Name); err != nil {
 		return err
 	}

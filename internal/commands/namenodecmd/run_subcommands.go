@@ -26,30 +26,33 @@ func newOfflineTool(a *program.App, out io.Writer) offlineTool {
 }
 
 func runFormat(ctx context.Context, a *program.App, args []string) int {
-	f := a.NewFlagSet(
-		"format",
-		"Formats the directories of dfs.namenode.name.dir for a new, empty cluster.\nIf a directory already holds a namespace, the command asks before it moves that aside.",
-	)
-	force := f.Bool("force", false, "move an existing namespace aside without asking")
-	cluster := f.String("clusterid", "", "use this cluster `ID` (default: a random one)")
-	nonInteractive := f.Bool("noninteractive", false, "never prompt: fail if a directory holds a namespace")
-	conf, cfg, code, done := parseFormatCommandArgs(a, f, args)
+	flags := a.NewFlagSet("format",
+		"Formats the directories of dfs.namenode.name.dir for a new, empty cluster.\n"+
+			"If a directory already holds a namespace, the command asks before it moves that aside.")
+	force := flags.Bool("force", false, "move an existing namespace aside without asking")
+	cluster := flags.String("clusterid", "", "use this cluster `ID` (default: a random one)")
+	nonInteractive := flags.Bool("noninteractive", false, "never prompt: fail if a directory holds a namespace")
+	conf, cfg, code, done := parseFormatCommandArgs(a, flags, args)
 	if done {
 		return code
 	}
+
 	if err := commitImport(a, &cfg); err != nil {
 		return a.ReportFailure("format", err, program.ExitFailed)
 	}
-	// Even with -force, which a script written for Hadoop's servers may pass.
+	// Reject Hadoop's directories even with -force, which a script written for Hadoop may pass.
 	if err := rejectHadoopNameDirs(a, &cfg); err != nil {
 		return a.ReportFailure("format", err, program.ExitFailed)
 	}
+
 	err := nnconfig.CheckFormatAllowed(conf, *force)
-	if err == nil && (*force || !*nonInteractive || isUnformatted(&cfg)) { // skip the data loss warnings if formatting will be refused
+	// Skip the data loss warnings if formatting will be refused.
+	if err == nil && (*force || !*nonInteractive || isUnformatted(&cfg)) {
 		newOfflineTool(a, a.Stderr).WarnOfLocalBlocks(cfg.FS, conf.DataNodeDataDirs())
 		nameNodes, dataNodes := nnconfig.ServerHTTPAddresses(conf, confDir(a), &cfg.Hosts)
 		newOfflineTool(a, a.Stderr).WarnOfRunningServers(ctx, conf.ServerHTTPClient(), nameNodes, dataNodes)
 	}
+
 	if err == nil && !*force {
 		// Reject directories with unrelated files before asking for confirmation, because scripts
 		// answer yes to any prompt.
@@ -64,6 +67,7 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 	if err != nil {
 		return a.ReportFailure("format", err, program.ExitFailed)
 	}
+
 	return reportErrorAndGetExitCode(a, "format", newOfflineTool(a, a.Stdout).Format(&cfg, *cluster, *force))
 }
 
@@ -87,22 +91,22 @@ func confDir(a *program.App) string {
 }
 
 func runNameNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
-	f := a.NewFlagSet("run", `Runs the NameNode. On Ctrl-C or SIGTERM, it writes a checkpoint and exits.
+	flags := a.NewFlagSet("run", `Runs the NameNode. On Ctrl-C or SIGTERM, it writes a checkpoint and exits.
 
 Example:
   namenode run --name-dir demo/name --format-if-empty`)
-	nameDirSettings := addNameDirFlag(f)
-	formatIfEmpty := f.Bool("format-if-empty", false, "format the name directories if all of them are empty; directories with data are never touched")
-	audit := f.String(
-		"audit-log",
-		"",
-		"write the audit log to `FILE`; - is standard error, and none disables the log (default: hdfs-audit.log in hadoop.log.dir, or else in logs/ of the first name directory)",
-	)
-	logs := a.AddLogFlags(f)
-	profiles := f.Bool("pprof", false, "serve profiles at /debug/pprof/ on the HTTP port")
-	observer := f.Bool("observer", false, "run as an observer, which serves reads; same as redoubt.ha.observer=true")
-	rollBack := addRollingUpgradeFlag(f)
-	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, func() []string {
+	nameDirSettings := addNameDirFlag(flags)
+	formatIfEmpty := flags.Bool("format-if-empty", false,
+		"format the name directories if all of them are empty; directories with data are never touched")
+	audit := flags.String("audit-log", "",
+		"write the audit log to `FILE`; - is standard error, and none disables the log "+
+			"(default: hdfs-audit.log in hadoop.log.dir, or else in logs/ of the first name directory)")
+	newLog := a.AddLogFlags(flags)
+	profiles := flags.Bool("pprof", false, "serve profiles at /debug/pprof/ on the HTTP port")
+	observer := flags.Bool("observer", false,
+		"run as an observer, which serves reads; same as redoubt.ha.observer=true")
+	rollBack := addRollingUpgradeFlag(flags)
+	conf, code, done := a.ParseFlagsAndLoadConfig(flags, args, func() []string {
 		if !*observer {
 			return nameDirSettings()
 		}
@@ -112,7 +116,7 @@ Example:
 		return code
 	}
 
-	log, err := logs()
+	log, err := newLog()
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
@@ -125,6 +129,7 @@ Example:
 	if *profiles {
 		cfg.Profiles = http.DefaultServeMux // net/http/pprof registers its handlers on this mux
 	}
+
 	conf.LogWarnings(log.Logger)
 	conf.LogDataDirs(log.Logger, "dfs.namenode.name.dir")
 
@@ -135,31 +140,30 @@ Example:
 		return a.ReportFailure("run", err, program.ExitFailed)
 	}
 
-	out, err := server.OpenAuditLog(*audit, a.Stderr)
+	auditLog, err := server.OpenAuditLog(*audit, a.Stderr)
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitFailed)
 	}
 	if *audit == "" && len(cfg.NameNode.NameDirs) > 0 {
-		out = server.DefaultAuditLog(&cfg.NameNode)
+		auditLog = server.DefaultAuditLog(&cfg.NameNode)
 	}
-	if out != nil {
-		cfg.NameNode.Audit = out
-		defer out.Close()
+	if auditLog != nil {
+		cfg.NameNode.Audit = auditLog
+		defer auditLog.Close()
 	}
 	return serveNameNode(ctx, a, conf, cfg, *formatIfEmpty, onStarted)
 }
 
-// addRollingUpgradeFlag adds -rollingUpgrade to f, and returns whether it asks for a rollback.
-func addRollingUpgradeFlag(f *pflag.FlagSet) *bool {
+// addRollingUpgradeFlag adds -rollingUpgrade to flags, and returns whether it asks for a rollback.
+func addRollingUpgradeFlag(flags *pflag.FlagSet) *bool {
+	const usage = "the `STEP` of a rolling upgrade: started, which is a normal start, " +
+		"or rollback, which discards all changes since dfsadmin -rollingUpgrade prepare"
+
 	rollBack := new(bool)
-	f.Func(
-		"rollingupgrade",
-		"the `STEP` of a rolling upgrade: started, which is a normal start, or rollback, which discards all changes since dfsadmin -rollingUpgrade prepare",
-		func(step string) (err error) {
-			*rollBack, err = parseRollingUpgradeStep(step)
-			return err
-		},
-	)
+	flags.Func("rollingupgrade", usage, func(step string) (err error) {
+		*rollBack, err = parseRollingUpgradeStep(step)
+		return err
+	})
 	return rollBack
 }
 
@@ -171,14 +175,18 @@ func parseRollingUpgradeStep(step string) (rollBack bool, err error) {
 	case "rollback":
 		return true, nil
 	case "downgrade":
-		return false, errors.New("a downgrade needs no option: start the previous release, and then finalize the upgrade")
+		return false, errors.New("a downgrade needs no option: " +
+			"start the previous release, and then finalize the upgrade")
 	}
 	return false, errors.New("want started or rollback")
 }
 
 // serveNameNode runs a NameNode until ctx ends or it fails. If formatIfEmpty is set, it formats
 // empty name directories first.
-func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg server.Config, formatIfEmpty bool, onStarted func(*server.Server)) int {
+func serveNameNode(
+	ctx context.Context, a *program.App, conf *config.Conf, cfg server.Config,
+	formatIfEmpty bool, onStarted func(*server.Server),
+) int {
 	if err := rejectNonRedoubtNameDirs(&cfg.NameNode); err != nil {
 		return a.ReportFailure("run", err, program.ExitFailed)
 	}
@@ -187,10 +195,10 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		if err := nnconfig.CheckFormatAllowed(conf, false); err != nil {
 			return a.ReportFailure("run --format-if-empty", err, program.ExitUsage)
 		}
-		before := cfg.Prepare
+		earlierPrepare := cfg.Prepare
 		cfg.Prepare = func(ctx context.Context) error {
-			if before != nil {
-				if err := before(ctx); err != nil {
+			if earlierPrepare != nil {
+				if err := earlierPrepare(ctx); err != nil {
 					return err
 				}
 			}
@@ -199,7 +207,8 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 	}
 
 	log := cfg.NameNode.Log
-	// rejoin replaces the state of a peer that has missed the rollback of an upgrade, and restarts it.
+	// rejoin replaces the state of a peer that has missed the rollback of an upgrade, and restarts
+	// the peer.
 	rejoin := func(reason error, onStarted func(*server.Server)) int {
 		log.Warn("joining the new Raft group", "reason", reason)
 		cfg.Prepare = func(ctx context.Context) error {
@@ -210,7 +219,7 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		return serveNameNode(ctx, a, conf, cfg, false, onStarted)
 	}
 
-	s, err := server.Start(ctx, cfg)
+	srv, err := server.Start(ctx, cfg)
 	if ctx.Err() != nil && err != nil {
 		log.Info("stopped before startup was complete", "reason", err)
 		return program.ExitOK
@@ -224,46 +233,50 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		return a.ReportFailure("run", program.AddPortInUseHint(err), program.ExitFailed)
 	}
 
-	if a := s.ServiceAddr(); a != nil {
-		log.Info("listening on the service RPC address", "service", a)
+	if addr := srv.ServiceAddr(); addr != nil {
+		log.Info("listening on the service RPC address", "service", addr)
 	}
-	log.Info("serving", append([]any{"rpc", s.RPCAddr()}, program.WebAddrLogAttrs(s.HTTPAddr(), s.HTTPSAddr())...)...)
+	webAddrs := program.WebAddrLogAttrs(srv.HTTPAddr(), srv.HTTPSAddr())
+	log.Info("serving", append([]any{"rpc", srv.RPCAddr()}, webAddrs...)...)
 	if onStarted != nil {
-		onStarted(s)
+		onStarted(srv)
 	}
 
 	code := program.ExitOK
 	select {
 	case <-ctx.Done():
 		log.Info("stopping")
-	case <-s.Done():
-		err := s.Err()
+	case <-srv.Done():
+		err := srv.Err()
 		if errors.Is(err, ha.ErrGroupReplaced) {
-			_ = s.Close() // its state is about to be discarded
+			_ = srv.Close() // its state is about to be discarded
 			return rejoin(err, nil)
 		}
 		code = program.ExitFailed
-		if s.NameNode().Err() != nil {
+		if srv.NameNode().Err() != nil {
 			code = exitEditLogFailed
 		}
 		a.ReportFailure("run", err, code)
 	}
 
-	if err := s.Close(); err != nil && code == program.ExitOK {
+	if err := srv.Close(); err != nil && code == program.ExitOK {
 		return a.ReportFailure("run", err, program.ExitFailed)
 	}
 	return code
 }
 
 func runCheckpoint(ctx context.Context, a *program.App, args []string) int {
-	f := a.NewFlagSet("checkpoint", "Writes a new fsimage to the name directories. The NameNode must be stopped.")
-	_, cfg, code, done := parseOfflineCommandArgs(a, f, args)
+	flags := a.NewFlagSet("checkpoint",
+		"Writes a new fsimage to the name directories. The NameNode must be stopped.")
+	_, cfg, code, done := parseOfflineCommandArgs(a, flags, args)
 	if done {
 		return code
 	}
+
 	if err := resolveNameDirs(a, &cfg); err != nil {
 		return reportErrorAndGetExitCode(a, "checkpoint", err)
 	}
+
 	cfg.Group = nil
 	cfg.Log = slog.New(slog.NewTextHandler(a.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	return reportErrorAndGetExitCode(a, "checkpoint", newOfflineTool(a, a.Stdout).Checkpoint(ctx, cfg))
@@ -271,44 +284,50 @@ func runCheckpoint(ctx context.Context, a *program.App, args []string) int {
 
 // runBootstrapStandby initializes the directories of an additional NameNode.
 func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int {
-	f := a.NewFlagSet(
-		"bootstrapStandby",
-		"Initializes the directories of dfs.namenode.name.dir for an additional NameNode\nof an HA cluster. Another NameNode must be active. The new NameNode copies the\nnamespace when it starts.",
-	)
-	force := f.Bool("force", false, "move an existing namespace aside")
-	f.Bool("noninteractive", false, "ignored, because the command never prompts")
-	conf, cfg, code, done := parseFormatCommandArgs(a, f, args)
+	flags := a.NewFlagSet("bootstrapStandby",
+		"Initializes the directories of dfs.namenode.name.dir for an additional NameNode\n"+
+			"of an HA cluster. Another NameNode must be active. The new NameNode copies the\n"+
+			"namespace when it starts.")
+	force := flags.Bool("force", false, "move an existing namespace aside")
+	flags.Bool("noninteractive", false, "ignored, because the command never prompts")
+	conf, cfg, code, done := parseFormatCommandArgs(a, flags, args)
 	if done {
 		return code
 	}
+
 	if err := nnconfig.CheckFormatAllowed(conf, *force); err != nil {
 		return a.ReportFailure("bootstrapStandby", err, program.ExitFailed)
 	}
 	err := commitImport(a, &cfg)
 	// A standby takes over the directories of a Hadoop NameNode, as an import does.
-	if takesOver := cfg.Group != nil && len(resolveImportTarget(&cfg).HadoopDirs) > 0; err == nil && !takesOver && !*force {
+	takesOver := cfg.Group != nil && len(resolveImportTarget(&cfg).HadoopDirs) > 0
+	if err == nil && !takesOver && !*force {
 		err = rejectForeignNameDirs(a, &cfg)
 	}
 	if err != nil {
 		return reportErrorAndGetExitCode(a, "bootstrapStandby", err)
 	}
-	return reportErrorAndGetExitCode(a, "bootstrapStandby", newOfflineTool(a, a.Stdout).BootstrapStandby(ctx, &cfg, *force))
+
+	err = newOfflineTool(a, a.Stdout).BootstrapStandby(ctx, &cfg, *force)
+	return reportErrorAndGetExitCode(a, "bootstrapStandby", err)
 }
 
 // runRecover reports corruption in the name directories and the possible repairs. It performs only
 // the repair chosen with --choice or at the prompt.
 func runRecover(ctx context.Context, a *program.App, args []string) int {
-	f := a.NewFlagSet(
-		"recover",
-		"Reads every file of the name directories, lists the corrupt and unreadable ones, and offers\nrepairs. It changes nothing until you choose a repair, and never deletes a file:\ndiscarded files are quarantined.",
-	)
-	choice := f.String("choice", "", "apply the repair `NAME` without asking")
-	_, cfg, code, done := parseOfflineCommandArgs(a, f, args)
+	flags := a.NewFlagSet("recover",
+		"Reads every file of the name directories, lists the corrupt and unreadable ones, and offers\n"+
+			"repairs. It changes nothing until you choose a repair, and never deletes a file:\n"+
+			"discarded files are quarantined.")
+	choice := flags.String("choice", "", "apply the repair `NAME` without asking")
+	_, cfg, code, done := parseOfflineCommandArgs(a, flags, args)
 	if done {
 		return code
 	}
+
 	if err := resolveNameDirs(a, &cfg); err != nil {
 		return reportErrorAndGetExitCode(a, "recover", err)
 	}
-	return reportErrorAndGetExitCode(a, "recover", newOfflineTool(a, a.Stdout).Recover(ctx, cfg, *choice, a.Stdin))
+	err := newOfflineTool(a, a.Stdout).Recover(ctx, cfg, *choice, a.Stdin)
+	return reportErrorAndGetExitCode(a, "recover", err)
 }
