@@ -43,15 +43,19 @@ func NewCheckCommand(
 		Name:    "check",
 		Summary: "check the configuration and environment before starting the server",
 		Run: func(ctx context.Context, a *App, args []string) int {
-			f := a.NewFlagSet("check", "Checks the configuration, ports and certificate of the "+string(a.Reads)+" on this host.\n"+
-				"With Kerberos, it also checks the keytab, the clock and the host name. It\n"+
-				"changes nothing. The exit code is 0 if all checks pass.")
-			loadConfig := addFlags(a, f)
+			flags := a.NewFlagSet("check",
+				"Checks the configuration, ports and certificate of the "+string(a.Reads)+" on this host.\n"+
+					"With Kerberos, it also checks the keytab, the clock and the host name. It\n"+
+					"changes nothing. The exit code is 0 if all checks pass.")
+			loadConfig := addFlags(a, flags)
 			conf, code, done := loadConfig(args)
 			if done {
 				return code
 			}
-			printCheck := func(status, what, found string) { fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", status, what, found) }
+
+			printCheck := func(status, what, found string) {
+				fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", status, what, found)
+			}
 			report := func(what, found string, err error) bool {
 				status := "ok"
 				if err != nil {
@@ -62,39 +66,44 @@ func NewCheckCommand(
 				printCheck(status, what, found)
 				return err == nil
 			}
-			n, err := requirements(conf)
+
+			needs, err := requirements(conf)
 			if !report("settings", "they are consistent", err) {
 				return code
 			}
-			for _, r := range conf.SettingWarnings() {
-				printCheck("note", "settings", r.String())
+			for _, warning := range conf.SettingWarnings() {
+				printCheck("note", "settings", warning.String())
 			}
 			for _, warning := range conf.KerberosWarnings() {
 				printCheck("note", "Kerberos", warning)
 			}
-			if n.Warning != "" {
-				printCheck("note", "settings", n.Warning)
+			if needs.Warning != "" {
+				printCheck("note", "settings", needs.Warning)
 			}
-			if n.Unreachable != nil {
-				report("addresses", "", n.Unreachable)
+			if needs.Unreachable != nil {
+				report("addresses", "", needs.Unreachable)
 			}
-			if s := n.Security; s == nil {
-				printCheck("note", "Kerberos", "it is disabled, so clients are not authenticated: see hadoop.security.authentication")
+
+			if security := needs.Security; security == nil {
+				printCheck("note", "Kerberos",
+					"it is disabled, so clients are not authenticated: see hadoop.security.authentication")
 			} else {
-				ahead, err := s.Login.ClockSkew()
-				if report("KDC", s.Login.Principal()+" has logged in", err) {
-					report("keytab", "it has the KDC's newest key", checkKeytab(s))
-					report("clock", fmt.Sprintf("it differs from the KDC's by %v", ahead.Abs()), checkClockSkew(ahead))
+				ahead, err := security.Login.ClockSkew()
+				if report("KDC", security.Login.Principal()+" has logged in", err) {
+					report("keytab", "it has the KDC's newest key", checkKeytab(security))
+					skew := fmt.Sprintf("it differs from the KDC's by %v", ahead.Abs())
+					report("clock", skew, checkClockSkew(ahead))
 				}
-				_, host := kerberos.ServiceAndHost(s.Login.Principal())
+				_, host := kerberos.ServiceAndHost(security.Login.Principal())
 				report("name", host+" and its address resolve to each other", checkReverseDNS(ctx, host))
 			}
+
 			found := "they are free"
-			if n.Web.Policy != node.HTTPOnly {
+			if needs.Web.Policy != node.HTTPOnly {
 				found += ", and the certificate is valid"
 			}
-			err = n.checkPortsAreFree(ctx)
-			if port, inUse := node.IsAddrInUse(err); inUse && n.ReplacesHadoop {
+			err = needs.checkPortsAreFree(ctx)
+			if port, inUse := node.IsAddrInUse(err); inUse && needs.ReplacesHadoop {
 				printCheck("note", "ports", port.Addr+" is in use, presumably by Hadoop, which must stop first")
 			} else {
 				report("ports", found, AddPortInUseHint(err))
@@ -106,10 +115,10 @@ func NewCheckCommand(
 
 // checkKeytab verifies that the server's keytab is current. It requests a ticket for the server's
 // own principal and validates that ticket with the keytab.
-func checkKeytab(s *node.Security) error {
-	initiated, err := s.Login.InitiateGSSContext(s.Login.Principal())
+func checkKeytab(security *node.Security) error {
+	initiated, err := security.Login.InitiateGSSContext(security.Login.Principal())
 	if err == nil {
-		_, _, err = s.RPC.Acceptor.Accept(initiated.Token)
+		_, _, err = security.RPC.Acceptor.Accept(initiated.Token)
 	}
 	return err
 }
@@ -120,7 +129,8 @@ const maxClockSkew = 2 * time.Minute
 
 func checkClockSkew(skewFromKDC time.Duration) error {
 	if skewFromKDC.Abs() > maxClockSkew {
-		return fmt.Errorf("it differs from the KDC's by %v, and at 5m tickets are refused: run NTP on both machines", skewFromKDC.Abs())
+		return fmt.Errorf("it differs from the KDC's by %v, and at 5m tickets are refused: "+
+			"run NTP on both machines", skewFromKDC.Abs())
 	}
 	return nil
 }
@@ -130,24 +140,28 @@ func checkClockSkew(skewFromKDC time.Duration) error {
 func checkReverseDNS(ctx context.Context, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	addrs, err := net.DefaultResolver.LookupHost(ctx, host)
 	var names []string
 	for _, addr := range addrs {
-		found, failed := net.DefaultResolver.LookupAddr(ctx, addr)
-		names, err = append(names, found...), errors.Join(err, failed)
+		found, lookupErr := net.DefaultResolver.LookupAddr(ctx, addr)
+		names = append(names, found...)
+		err = errors.Join(err, lookupErr)
 	}
-	if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }) {
+
+	isHost := func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }
+	if slices.ContainsFunc(names, isHost) {
 		return nil
 	}
-	return errors.Join(
-		fmt.Errorf("%s has the addresses %v, and their names are %v: correct DNS or /etc/hosts, or else clients ask for another principal", host, addrs, names),
-		err,
-	)
+	mismatch := fmt.Errorf("%s has the addresses %v, and their names are %v: "+
+		"correct DNS or /etc/hosts, or else clients ask for another principal", host, addrs, names)
+	return errors.Join(mismatch, err)
 }
 
 func (r *Requirements) checkPortsAreFree(ctx context.Context) error {
 	var ports node.Ports
 	defer ports.Close()
+
 	for what, addr := range r.Ports {
 		if addr == "" {
 			continue

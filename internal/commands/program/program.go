@@ -86,7 +86,8 @@ func (a *App) FormatConfigFlags() (flags string) {
 	return flags
 }
 
-const helpFooter = "\nRun \"%s COMMAND --help\" for the flags of a command, and\n\"%[1]s help settings\" for the configuration properties.\n"
+const helpFooter = "\nRun \"%s COMMAND --help\" for the flags of a command, and\n" +
+	"\"%[1]s help settings\" for the configuration properties.\n"
 
 // Run executes a command line and returns the exit code. As in Hadoop, the command name may start
 // with a dash: hdfs namenode -format.
@@ -103,16 +104,19 @@ func (a *App) dispatch(ctx context.Context, args []string) int {
 		a.printCommandList(a.Stderr)
 		return ExitUsage
 	}
+
 	name := strings.TrimLeft(args[0], "-")
 	switch name {
 	case "h", "help":
 		return a.runHelp(ctx, args[1:])
 	case "completion":
-		return a.reportIfFailed("completion", a.Manual(ctx).RunCompletion(ctx, args[1:], a.Stdout, a.Stderr), ExitUsage)
+		err := a.Manual(ctx).RunCompletion(ctx, args[1:], a.Stdout, a.Stderr)
+		return a.reportIfFailed("completion", err, ExitUsage)
 	case "version":
 		version.Print(a.Stdout, a.Name)
 		return ExitOK
 	}
+
 	for _, c := range a.Commands {
 		if strings.EqualFold(c.Name, name) || c.Name == "run" && name == "regular" {
 			return c.Run(ctx, a, args[1:])
@@ -121,12 +125,15 @@ func (a *App) dispatch(ctx context.Context, args []string) int {
 	if slices.Contains(a.RunFlags, strings.ToLower(args[0])) {
 		return a.dispatch(ctx, append([]string{"run"}, args...))
 	}
+
+	// The command is unknown. Suggest a similar one, or else list them all.
 	names := []string{"help"}
 	for _, c := range append(a.Commands, a.builtinCommands()...) {
 		names = append(names, c.Name)
 	}
 	if near := config.ClosestMatch(name, names); near != "" {
-		fmt.Fprintf(a.Stderr, "%s: unknown command %q; did you mean %s?\n%[1]s help lists the commands.\n", a.InvocationName(), args[0], near)
+		fmt.Fprintf(a.Stderr, "%s: unknown command %q; did you mean %s?\n%[1]s help lists the commands.\n",
+			a.InvocationName(), args[0], near)
 		return ExitUsage
 	}
 	fmt.Fprintf(a.Stderr, "%s: unknown command %q\n", a.InvocationName(), args[0])
@@ -159,7 +166,8 @@ func (a *App) runHelp(ctx context.Context, args []string) int {
 	case args[0] == "settings":
 		return a.reportIfFailed("help", WriteSettingsHelp(a.Stdout, a.Reads), ExitFailed)
 	case args[0] == "--man":
-		return a.reportIfFailed("help", a.Manual(ctx).WriteManPage(a.Stdout, version.String(), version.BuildDate()), ExitFailed)
+		err := a.Manual(ctx).WriteManPage(a.Stdout, version.String(), version.BuildDate())
+		return a.reportIfFailed("help", err, ExitFailed)
 	default:
 		return a.dispatch(ctx, []string{args[0], "--help"})
 	}
@@ -171,46 +179,59 @@ func (a *App) Manual(ctx context.Context) *manual.Program {
 	var settings bytes.Buffer
 	_ = WriteSettingsHelp(&settings, a.Reads) // writing to a buffer cannot fail
 	installed := App{Name: a.Name}            // the manual shows the program's name, not os.Args[0]
-	p := &manual.Program{Name: a.Name, Summary: a.Summary, About: installed.usage(), Settings: settings.String()}
+	doc := &manual.Program{
+		Name:     a.Name,
+		Summary:  a.Summary,
+		About:    installed.usage(),
+		Settings: settings.String(),
+	}
+
 	for _, c := range a.Commands {
 		var text bytes.Buffer
-		c.Run(ctx, &App{Name: a.Name, Reads: a.Reads, Stdout: &text, Stderr: &text, LookupEnv: a.LookupEnv}, []string{"--help"})
-		p.Commands = append(p.Commands, manual.Command{Name: c.Name, Summary: c.Summary, Help: text.String()})
+		helpApp := &App{Name: a.Name, Reads: a.Reads, Stdout: &text, Stderr: &text, LookupEnv: a.LookupEnv}
+		c.Run(ctx, helpApp, []string{"--help"})
+		doc.Commands = append(doc.Commands,
+			manual.Command{Name: c.Name, Summary: c.Summary, Help: text.String()})
 	}
 	for _, c := range a.builtinCommands() {
-		p.Commands = append(p.Commands, manual.Command{Name: c.Name, Summary: c.Summary, Help: c.Summary + "\n"})
+		doc.Commands = append(doc.Commands,
+			manual.Command{Name: c.Name, Summary: c.Summary, Help: c.Summary + "\n"})
 	}
-	return p
+	return doc
 }
 
 // NewFlagSet returns a command's flag set, with the common flags already defined.
 // operands names the positional arguments that the command requires.
 func (a *App) NewFlagSet(command, helpText string, operands ...string) *pflag.FlagSet {
 	a.operands = operands
-	f := pflag.NewFlagSet(a.InvocationName()+" "+command, pflag.ContinueOnError)
-	f.SetOutput(a.Stderr)
-	f.SortFlags = false
-	f.StringArrayVar(&a.Sources.Dirs, "conf", a.Sources.Dirs, "read core-site.xml and hdfs-site.xml from `DIR` (default $HADOOP_CONF_DIR)")
-	f.StringArrayVarP(&a.Sources.Set, "define", "D", a.Sources.Set, "override a configuration property with `KEY=VALUE`")
-	f.Usage = func() {
+	flags := pflag.NewFlagSet(a.InvocationName()+" "+command, pflag.ContinueOnError)
+	flags.SetOutput(a.Stderr)
+	flags.SortFlags = false
+	flags.StringArrayVar(&a.Sources.Dirs, "conf", a.Sources.Dirs,
+		"read core-site.xml and hdfs-site.xml from `DIR` (default $HADOOP_CONF_DIR)")
+	flags.StringArrayVarP(&a.Sources.Set, "define", "D", a.Sources.Set,
+		"override a configuration property with `KEY=VALUE`")
+
+	flags.Usage = func() {
 		synopsis := strings.Join(append([]string{command, "[flags]"}, operands...), " ")
-		fmt.Fprintf(a.Stdout, "Usage: %s %s\n\n%s\n\n%s", a.InvocationName(), synopsis, helpText, f.FlagUsagesWrapped(80))
+		fmt.Fprintf(a.Stdout, "Usage: %s %s\n\n%s\n\n%s",
+			a.InvocationName(), synopsis, helpText, flags.FlagUsagesWrapped(80))
 	}
-	return f
+	return flags
 }
 
 // normalizeHadoopStyleFlags rewrites Hadoop-style flags such as -clusterId to lower case with two
 // dashes.
-func normalizeHadoopStyleFlags(f *pflag.FlagSet, args []string) []string {
+func normalizeHadoopStyleFlags(flags *pflag.FlagSet, args []string) []string {
 	out := slices.Clone(args)
-	for i, a := range out {
-		name, value, valued := strings.Cut(strings.ToLower(strings.TrimLeft(a, "-")), "=")
-		if !strings.HasPrefix(a, "-") || len(name) < 2 || f.Lookup(name) == nil {
+	for i, arg := range out {
+		name, value, hasValue := strings.Cut(strings.ToLower(strings.TrimLeft(arg, "-")), "=")
+		if !strings.HasPrefix(arg, "-") || len(name) < 2 || flags.Lookup(name) == nil {
 			continue
 		}
 		out[i] = "--" + name
-		if valued {
-			out[i] += a[len(a)-len(value)-1:]
+		if hasValue {
+			out[i] += arg[len(arg)-len(value)-1:]
 		}
 	}
 	return out
@@ -218,34 +239,39 @@ func normalizeHadoopStyleFlags(f *pflag.FlagSet, args []string) []string {
 
 // ParseFlagsAndLoadConfig returns the command's configuration. If done is true, the command must
 // exit with the returned code. The optional override function turns flags into settings.
-func (a *App) ParseFlagsAndLoadConfig(f *pflag.FlagSet, args []string, override func() []string) (conf *config.Conf, code int, done bool) {
-	err := f.Parse(normalizeHadoopStyleFlags(f, args))
+func (a *App) ParseFlagsAndLoadConfig(
+	flags *pflag.FlagSet, args []string, override func() []string,
+) (conf *config.Conf, code int, done bool) {
+	err := flags.Parse(normalizeHadoopStyleFlags(flags, args))
 	if errors.Is(err, pflag.ErrHelp) {
 		return nil, ExitOK, true
 	}
-	if err == nil && f.NArg() > len(a.operands) {
-		err = fmt.Errorf("unexpected argument %q", f.Arg(len(a.operands)))
+
+	if err == nil && flags.NArg() > len(a.operands) {
+		err = fmt.Errorf("unexpected argument %q", flags.Arg(len(a.operands)))
 	}
-	if err == nil && f.NArg() < len(a.operands) {
-		err = fmt.Errorf("missing argument %s", a.operands[f.NArg()])
+	if err == nil && flags.NArg() < len(a.operands) {
+		err = fmt.Errorf("missing argument %s", a.operands[flags.NArg()])
 	}
 	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) {
 		var names []string
-		f.VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
+		flags.VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
 		if near := config.ClosestMatch(unknown.GetSpecifiedName(), names); near != "" {
 			err = fmt.Errorf("%w; did you mean --%s?", err, near)
 		}
 	}
+
 	if err != nil {
-		fmt.Fprintf(a.Stderr, "%s: %v\n%[1]s --help lists the flags.\n", f.Name(), err)
+		fmt.Fprintf(a.Stderr, "%s: %v\n%[1]s --help lists the flags.\n", flags.Name(), err)
 		return nil, ExitUsage, true
 	}
+
 	if override != nil {
 		a.Sources.Set = append(a.Sources.Set, override()...)
 	}
 	a.Sources.LookupEnv = a.LookupEnv
 	if conf, err = a.Load(a.Sources); err != nil {
-		fmt.Fprintf(a.Stderr, "%s: configuration:\n%v\n", f.Name(), err)
+		fmt.Fprintf(a.Stderr, "%s: configuration:\n%v\n", flags.Name(), err)
 		return nil, ExitUsage, true
 	}
 	return conf, ExitOK, false
@@ -267,18 +293,19 @@ func (a *App) reportIfFailed(command string, err error, code int) int {
 
 // AddLogFlags defines the flags for a server's log, which goes to standard error. The returned
 // function creates the log after the flags are parsed.
-func (a *App) AddLogFlags(f *pflag.FlagSet) func() (*web.Log, error) {
-	level := f.String("log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error; the /logLevel endpoint changes it at run time")
-	format := f.String("log-format", "text", "log `FORMAT`: text, or json for one object per line")
+func (a *App) AddLogFlags(flags *pflag.FlagSet) func() (*web.Log, error) {
+	level := flags.String("log-level", "info",
+		"minimum `LEVEL` to log: debug, info, warn or error; the /logLevel endpoint changes it at run time")
+	format := flags.String("log-format", "text", "log `FORMAT`: text, or json for one object per line")
 	return func() (*web.Log, error) {
-		l, err := web.NewLog(a.Stderr, *format)
+		log, err := web.NewLog(a.Stderr, *format)
 		if err != nil {
 			return nil, fmt.Errorf("--log-format %s: %w", *format, err)
 		}
-		if err := l.SetLevel(*level); err != nil {
+		if err := log.SetLevel(*level); err != nil {
 			return nil, fmt.Errorf("--log-level %s: %w", *level, err)
 		}
-		return l, nil
+		return log, nil
 	}
 }
 
@@ -286,9 +313,9 @@ func (a *App) AddLogFlags(f *pflag.FlagSet) func() (*web.Log, error) {
 // meanings, for a terminal of 80 columns.
 func WriteSettingsHelp(w io.Writer, readers site.Program) error {
 	var b strings.Builder
-	for _, k := range config.SupportedKeys(readers) {
-		value := cmp.Or(k.DefaultText(), "no default")
-		fmt.Fprintf(&b, "%s (%s)\n%s", k.Name, value, manual.Wrap("  "+k.Doc))
+	for _, key := range config.SupportedKeys(readers) {
+		value := cmp.Or(key.DefaultText(), "no default")
+		fmt.Fprintf(&b, "%s (%s)\n%s", key.Name, value, manual.Wrap("  "+key.Doc))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
