@@ -21,46 +21,53 @@ const metaHeaderLen = 7
 
 // dumpBlockMeta prints a meta file's checksums, and verifies them if the block file is present.
 func (d *fileDumper) dumpBlockMeta() error {
-	b, err := vfs.ReadFile(vfs.OS(), filepath.Join(d.dir, d.name), 1<<30)
+	meta, err := vfs.ReadFile(vfs.OS(), filepath.Join(d.dir, d.name), 1<<30)
 	if err != nil {
 		return err
 	}
-	if len(b) < metaHeaderLen {
-		return dfs.Errorf(dfs.Corrupt, "%s: ends after %d bytes, inside its header", d.name, len(b))
+	if len(meta) < metaHeaderLen {
+		return dfs.Errorf(dfs.Corrupt, "%s: ends after %d bytes, inside its header", d.name, len(meta))
 	}
-	version := binary.BigEndian.Uint16(b)
-	chunk := binary.BigEndian.Uint32(b[3:])
-	kind := b[2]
+
+	version := binary.BigEndian.Uint16(meta)
+	chunkSize := binary.BigEndian.Uint32(meta[3:])
+	checksumType := meta[2]
 	tables := map[uint8]*crc32.Table{1: crc32.IEEETable, 2: crc32.MakeTable(crc32.Castagnoli)}
 	switch {
 	case version != 1:
 		return dfs.Errorf(dfs.IncorrectVersion, "%s: unsupported version %d", d.name, version)
-	case tables[kind] == nil || chunk == 0 || chunk > 1<<20:
-		return dfs.Errorf(dfs.Corrupt, "%s: invalid checksum type %d over %d bytes", d.name, kind, chunk)
-	case (len(b)-metaHeaderLen)%4 != 0:
-		return dfs.Errorf(dfs.Corrupt, "%s: ends inside a checksum, at offset %d", d.name, len(b)-(len(b)-metaHeaderLen)%4)
+	case tables[checksumType] == nil || chunkSize == 0 || chunkSize > 1<<20:
+		return dfs.Errorf(dfs.Corrupt, "%s: invalid checksum type %d over %d bytes",
+			d.name, checksumType, chunkSize)
+	case (len(meta)-metaHeaderLen)%4 != 0:
+		return dfs.Errorf(dfs.Corrupt, "%s: ends inside a checksum, at offset %d",
+			d.name, len(meta)-(len(meta)-metaHeaderLen)%4)
 	}
+
 	var head printableValue
 	head.addField("Version", version)
-	head.addField("Type", map[uint8]string{1: "CRC32", 2: "CRC32C"}[kind])
-	head.addField("BytesPerChecksum", chunk)
-	head.addField("Checksums", (len(b)-metaHeaderLen)/4)
+	head.addField("Type", map[uint8]string{1: "CRC32", 2: "CRC32C"}[checksumType])
+	head.addField("BytesPerChecksum", chunkSize)
+	head.addField("Checksums", (len(meta)-metaHeaderLen)/4)
 	d.beginDump("meta", head)
+
 	d.startSection("checksums")
-	for i, off := 0, metaHeaderLen; off < len(b); i, off = i+1, off+4 {
-		if err := d.printOrCountRecord("sum", 4, func() (v printableValue) {
-			v.addField("Offset", int64(i)*int64(chunk))
-			v.addField("CRC", fmt.Sprintf("%08x", binary.BigEndian.Uint32(b[off:])))
+	for i, off := 0, metaHeaderLen; off < len(meta); i, off = i+1, off+4 {
+		err := d.printOrCountRecord("sum", 4, func() (v printableValue) {
+			v.addField("Offset", int64(i)*int64(chunkSize))
+			v.addField("CRC", fmt.Sprintf("%08x", binary.BigEndian.Uint32(meta[off:])))
 			return v
-		}); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 	}
-	note, err := d.verifyBlockFile(b[metaHeaderLen:], int(chunk), tables[kind])
+
+	note, err := d.verifyBlockFile(meta[metaHeaderLen:], int(chunkSize), tables[checksumType])
 	if err != nil {
 		return err
 	}
-	d.finishDump(fmt.Sprintf("%d checksums, %s", (len(b)-metaHeaderLen)/4, note))
+	d.finishDump(fmt.Sprintf("%d checksums, %s", (len(meta)-metaHeaderLen)/4, note))
 	return nil
 }
 
@@ -75,21 +82,25 @@ func (d *fileDumper) verifyBlockFile(sums []byte, chunkSize int, table *crc32.Ta
 		return "", err
 	}
 	defer file.Close()
-	r := bufio.NewReaderSize(file, 1<<20)
-	b := make([]byte, chunkSize)
+
+	reader := bufio.NewReaderSize(file, 1<<20)
+	chunk := make([]byte, chunkSize)
 	for i := int64(0); ; i++ {
-		n, err := io.ReadFull(r, b)
+		n, err := io.ReadFull(reader, chunk)
 		if n == 0 && err == io.EOF && len(sums) == 0 {
 			return "all match the block file", nil
 		}
 		if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
 			return "", err
 		}
+
 		if n == 0 || len(sums) < 4 {
-			return "", dfs.Errorf(dfs.Corrupt, "%s: block file and checksums have different lengths, starting at block offset %d", d.name, i*int64(chunkSize))
+			return "", dfs.Errorf(dfs.Corrupt, "%s: block file and checksums have different lengths, "+
+				"starting at block offset %d", d.name, i*int64(chunkSize))
 		}
-		if crc32.Checksum(b[:n], table) != binary.BigEndian.Uint32(sums) {
-			return "", dfs.Errorf(dfs.Corrupt, "%s: checksum error in the block file at offset %d", d.name, i*int64(chunkSize))
+		if crc32.Checksum(chunk[:n], table) != binary.BigEndian.Uint32(sums) {
+			return "", dfs.Errorf(dfs.Corrupt, "%s: checksum error in the block file at offset %d",
+				d.name, i*int64(chunkSize))
 		}
 		sums = sums[4:]
 	}

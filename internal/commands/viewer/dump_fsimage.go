@@ -23,6 +23,7 @@ func (d *fileDumper) dumpImage() error {
 		return err
 	}
 	defer img.Close()
+
 	info := img.Info()
 	head := printableClusterInfo(info.Cluster)
 	head.addField("TxID", info.TxID)
@@ -30,15 +31,16 @@ func (d *fileDumper) dumpImage() error {
 	sections := printableValue{kind: kindList}
 	for _, name := range img.Sections() {
 		chunks, stored, raw := img.SectionSize(name)
-		var s printableValue
-		s.addField("Name", name)
-		s.addField("Chunks", chunks)
-		s.addField("Stored", stored)
-		s.addField("Raw", raw)
-		sections.values = append(sections.values, s)
+		var section printableValue
+		section.addField("Name", name)
+		section.addField("Chunks", chunks)
+		section.addField("Stored", stored)
+		section.addField("Raw", raw)
+		sections.values = append(sections.values, section)
 	}
 	head.addNamedValue("Sections", sections)
 	d.beginDump("image", head)
+
 	for _, name := range img.Sections() {
 		d.startSection(name)
 		err := img.Chunks(name, func(chunk []byte) error {
@@ -46,30 +48,36 @@ func (d *fileDumper) dumpImage() error {
 				return d.dumpRaftPosition(chunk)
 			}
 			return namespace.DecodeImageSection(name, chunk, func(rec any) error {
-				if grp, ok := rec.(*namespace.ParityGroupRecord); ok {
-					if err := d.countAndVerifyParityGroup(grp); err != nil {
-						return err
-					}
-				}
-				if s, ok := rec.(*inode.SettingRecord); ok {
-					s.Value = tokens.RedactMasterKey(s.Key, s.Value)
-				}
-				if name, ok := rec.(string); ok {
-					d.strings = append(d.strings, strings.Clone(name)) // copy the string, since the image reader reuses its buffer
-				}
-				return d.printOrCountRecord(
-					recordKindName(rec, name),
-					0,
-					func() printableValue { return d.resolveOwnerNames(newPrintableValue(reflect.ValueOf(rec))) },
-				)
+				return d.dumpImageRecord(name, rec)
 			})
 		})
 		if err != nil {
 			return fmt.Errorf("%s, section %s: %w", d.name, name, err)
 		}
 	}
-	d.finishDump(fmt.Sprintf("valid image of transaction %d, %d records in %d sections", info.TxID, d.records, len(img.Sections())))
+
+	d.finishDump(fmt.Sprintf("valid image of transaction %d, %d records in %d sections",
+		info.TxID, d.records, len(img.Sections())))
 	return nil
+}
+
+// dumpImageRecord prints or counts one record of the named section.
+func (d *fileDumper) dumpImageRecord(section string, rec any) error {
+	switch rec := rec.(type) {
+	case *namespace.ParityGroupRecord:
+		if err := d.countAndVerifyParityGroup(rec); err != nil {
+			return err
+		}
+	case *inode.SettingRecord:
+		rec.Value = tokens.RedactMasterKey(rec.Key, rec.Value)
+	case string:
+		// Copy the string, since the image reader reuses its buffer.
+		d.strings = append(d.strings, strings.Clone(rec))
+	}
+
+	return d.printOrCountRecord(recordKindName(rec, section), 0, func() printableValue {
+		return d.resolveOwnerNames(newPrintableValue(reflect.ValueOf(rec)))
+	})
 }
 
 // resolveOwnerNames looks up an inode's owner and group in the image's string table.
@@ -87,15 +95,15 @@ func (d *fileDumper) resolveOwnerNames(v printableValue) printableValue {
 
 // dumpRaftPosition prints the Raft log position at which the image was taken.
 func (d *fileDumper) dumpRaftPosition(chunk []byte) error {
-	var at journal.RaftPosition
-	if err := at.Decode(chunk); err != nil {
+	var position journal.RaftPosition
+	if err := position.Decode(chunk); err != nil {
 		return err
 	}
 	return d.printOrCountRecord("position", 0, func() (v printableValue) {
-		v.addField("Index", at.Index)
-		v.addField("Term", at.Term)
-		v.addField("Voters", at.Voters)
-		v.addField("MembersSince", at.MembersAt)
+		v.addField("Index", position.Index)
+		v.addField("Term", position.Term)
+		v.addField("Voters", position.Voters)
+		v.addField("MembersSince", position.MembersAt)
 		return v
 	})
 }
@@ -103,23 +111,27 @@ func (d *fileDumper) dumpRaftPosition(chunk []byte) error {
 // countAndVerifyParityGroup counts the data blocks of a parity group, a set of blocks protected by
 // one RAID-5 parity block. In check mode it also verifies that the parity block's checksum is
 // consistent with the data blocks' checksums.
-func (d *fileDumper) countAndVerifyParityGroup(g *namespace.ParityGroupRecord) error {
+func (d *fileDumper) countAndVerifyParityGroup(group *namespace.ParityGroupRecord) error {
 	if d.out != nil {
 		return nil
 	}
+
 	var sums []raid.Sum
-	for i := range g.Members {
-		m := &g.Members[i]
-		sums = append(sums, raid.Sum{CRC: m.CRC, Length: m.Block.Length})
+	for i := range group.Members {
+		member := &group.Members[i]
+		sums = append(sums, raid.Sum{CRC: member.CRC, Length: member.Block.Length})
 		kind := "member"
-		if m.Departed {
+		if member.Departed {
 			kind = "member, departed"
 		}
 		d.countRecord(kind, 0)
 	}
-	if want := raid.ParityCRC(sums...); d.checkOnly && (want.CRC != g.CRC || want.Length != g.Parity.Length) {
-		return dfs.Errorf(dfs.Corrupt, "parity %s of %d bytes has checksum %08x, but its data blocks yield %d bytes and %08x",
-			g.Parity, g.Parity.Length, g.CRC, want.Length, want.CRC)
+
+	want := raid.ParityCRC(sums...)
+	if d.checkOnly && (want.CRC != group.CRC || want.Length != group.Parity.Length) {
+		return dfs.Errorf(dfs.Corrupt,
+			"parity %s of %d bytes has checksum %08x, but its data blocks yield %d bytes and %08x",
+			group.Parity, group.Parity.Length, group.CRC, want.Length, want.CRC)
 	}
 	return nil
 }

@@ -21,11 +21,13 @@ func (v *viewerOptions) dumpHadoopImage(ctx context.Context, e *cli.Env, path st
 	if err := v.selectProcessor("Hadoop's images", hadoopImageProcessors); err != nil {
 		return err
 	}
+
 	img, err := format.OpenImage(vfs.OS(), path)
 	if err != nil {
 		return err
 	}
 	defer img.Close()
+
 	if v.processor == "check" {
 		return v.writeOutput(ctx, e, func(w *bufio.Writer) error { return checkHadoopImage(w, img) })
 	}
@@ -55,6 +57,7 @@ func checkHadoopImage(w io.Writer, img *format.Image) error {
 	if err := img.Verify(); err != nil {
 		return err
 	}
+
 	fmt.Fprintf(w, "%s: valid Hadoop image of transaction %d, layout version %d, %d inodes; %s\n",
 		filepath.Base(img.Path), img.TxID, img.Layout, img.NumInodes, digest)
 	return nil
@@ -64,37 +67,40 @@ func (v *viewerOptions) dumpHadoopEdits(ctx context.Context, e *cli.Env, path st
 	if err := v.selectProcessor("Hadoop's edit logs", hadoopEditsProcessors); err != nil {
 		return err
 	}
-	r, err := format.OpenSegment(vfs.OS(), path)
+
+	segment, err := format.OpenSegment(vfs.OS(), path)
 	if err != nil {
 		return err
 	}
-	defer r.Close()
+	defer segment.Close()
+
 	read := func(visit func(*format.Edit) error) error {
-		err := v.readHadoopEdits(ctx, e, r, visit)
-		if end := r.End(); end.Torn {
+		err := v.readHadoopEdits(ctx, e, segment, visit)
+		if end := segment.End(); end.Torn {
 			fmt.Fprintf(e.Stderr, "%s: %s: ignored a torn tail at offset %d\n",
 				v.command, path, end.Offset)
 		}
 		return err
 	}
+
 	return v.writeOutput(ctx, e, func(w *bufio.Writer) error {
 		switch v.processor {
 		case "stats":
-			return hadoopview.WriteEditStats(w, r.Layout, read)
+			return hadoopview.WriteEditStats(w, segment.Layout, read)
 		case "check":
 			return checkHadoopEdits(ctx, w, path)
 		}
-		return hadoopview.WriteEditsXML(w, r.Layout, read)
+		return hadoopview.WriteEditsXML(w, segment.Layout, read)
 	})
 }
 
-// readHadoopEdits passes the edits of r to visit, applying --recover and --fix-txids.
+// readHadoopEdits passes the edits of segment to visit, applying --recover and --fix-txids.
 func (v *viewerOptions) readHadoopEdits(
-	ctx context.Context, e *cli.Env, r *format.SegmentReader, visit func(*format.Edit) error,
+	ctx context.Context, e *cli.Env, segment *format.SegmentReader, visit func(*format.Edit) error,
 ) error {
 	var last dfs.TxID
 	for ctx.Err() == nil {
-		edit, err := r.Next()
+		edit, err := segment.Next()
 		if err == nil {
 			if v.fixTxIDs && last != 0 {
 				edit.TxID = last + 1
@@ -103,8 +109,9 @@ func (v *viewerOptions) readHadoopEdits(
 			err = visit(edit)
 		} else if err != io.EOF && v.skipDamage {
 			fmt.Fprintf(e.Stderr, "%s: skipping: %v\n", v.command, err)
-			err = r.SkipDamage()
+			err = segment.SkipDamage()
 		}
+
 		if err == io.EOF {
 			return nil
 		}
@@ -124,6 +131,7 @@ func checkHadoopEdits(ctx context.Context, w io.Writer, path string) error {
 	if err != nil {
 		return err
 	}
+
 	content := "no transactions"
 	if count > 0 {
 		content = fmt.Sprintf("transactions %d to %d", end.Last-count+1, end.Last)

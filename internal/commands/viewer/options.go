@@ -43,58 +43,62 @@ func (v *viewerOptions) describeProcessors() string {
 }
 
 func (v *viewerOptions) newFlagSet() *pflag.FlagSet {
-	set := pflag.NewFlagSet(v.command, pflag.ContinueOnError)
-	set.SortFlags = false
+	flags := pflag.NewFlagSet(v.command, pflag.ContinueOnError)
+	flags.SortFlags = false
 	// Hadoop's oev also accepts --inputFilename and --outputFilename.
-	set.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(strings.Replace(name, "Filename", "File", 1))
 	})
-	set.StringVarP(&v.input, "inputFile", "i", "",
+
+	flags.StringVarP(&v.input, "inputFile", "i", "",
 		"the fsimage, edit log segment or block meta file to read")
-	set.StringVarP(&v.output, "outputFile", "o", "-", "output file; - is standard output")
-	set.StringVarP(&v.processor, "processor", "p", "", v.describeProcessors()+
+	flags.StringVarP(&v.output, "outputFile", "o", "-", "output file; - is standard output")
+	flags.StringVarP(&v.processor, "processor", "p", "", v.describeProcessors()+
 		". The first is the default; check only reports whether the file is valid")
+
 	v.delimited.Delimiter = "\t"
 	if v.command == "oiv" {
-		set.StringVar(&v.delimited.Delimiter, "delimiter", "\t", "Delimited: the column separator")
-		set.BoolVar(&v.delimited.StoragePolicy, "sp", false, "Delimited: add the storage policy")
-		set.BoolVar(&v.delimited.ECPolicy, "ec", false, "Delimited: add the erasure coding policy")
-		set.Int64Var(&v.distribution.MaxSize, "maxSize", 0,
+		flags.StringVar(&v.delimited.Delimiter, "delimiter", "\t", "Delimited: the column separator")
+		flags.BoolVar(&v.delimited.StoragePolicy, "sp", false, "Delimited: add the storage policy")
+		flags.BoolVar(&v.delimited.ECPolicy, "ec", false, "Delimited: add the erasure coding policy")
+		flags.Int64Var(&v.distribution.MaxSize, "maxSize", 0,
 			"FileDistribution: the end of the last bucket, in bytes (default 128 GiB)")
-		set.Int64Var(&v.distribution.Step, "step", 0,
+		flags.Int64Var(&v.distribution.Step, "step", 0,
 			"FileDistribution: the width of a bucket, in bytes (default 2 MiB)")
-		set.BoolVar(&v.distribution.Format, "format", false, "FileDistribution: print sizes with units")
-		set.StringP("temp", "t", "", "ignored; accepted for compatibility with Hadoop")
-		set.IntP("multiThread", "m", 0, "ignored; accepted for compatibility with Hadoop")
+		flags.BoolVar(&v.distribution.Format, "format", false, "FileDistribution: print sizes with units")
+		flags.StringP("temp", "t", "", "ignored; accepted for compatibility with Hadoop")
+		flags.IntP("multiThread", "m", 0, "ignored; accepted for compatibility with Hadoop")
 	} else {
-		set.BoolVarP(&v.skipDamage, "recover", "r", false, "Hadoop's files: skip corrupt records")
-		set.BoolVarP(&v.fixTxIDs, "fix-txids", "f", false,
+		flags.BoolVarP(&v.skipDamage, "recover", "r", false, "Hadoop's files: skip corrupt records")
+		flags.BoolVarP(&v.fixTxIDs, "fix-txids", "f", false,
 			"Hadoop's files: number the transactions consecutively")
-		set.BoolVarP(&v.verbose, "verbose", "v", false, "with -o, also write to standard output")
+		flags.BoolVarP(&v.verbose, "verbose", "v", false, "with -o, also write to standard output")
 	}
-	set.BoolVarP(&v.help, "help", "h", false, "print this help")
-	return set
+
+	flags.BoolVarP(&v.help, "help", "h", false, "print this help")
+	return flags
 }
 
 var singleDashWord = regexp.MustCompile(`^-([a-zA-Z][a-zA-Z-]+)(=|$)`)
 
 // parseArgs parses and validates the arguments. As in Hadoop, a long flag may have a single dash.
-func (v *viewerOptions) parseArgs(set *pflag.FlagSet, args []string) error {
+func (v *viewerOptions) parseArgs(flags *pflag.FlagSet, args []string) error {
 	args = slices.Clone(args)
 	for i, arg := range args {
-		m := singleDashWord.FindStringSubmatch(arg)
+		match := singleDashWord.FindStringSubmatch(arg)
 		// A misspelled long flag also gets two dashes, and with them a suggestion.
-		if m != nil && (set.Lookup(m[1]) != nil || set.ShorthandLookup(m[1][:1]) == nil) {
+		if match != nil && (flags.Lookup(match[1]) != nil || flags.ShorthandLookup(match[1][:1]) == nil) {
 			args[i] = "-" + arg
 		}
 	}
-	if err := set.Parse(args); err != nil {
-		return cli.AddFlagSuggestion(set, err)
+
+	if err := flags.Parse(args); err != nil {
+		return cli.AddFlagSuggestion(flags, err)
 	}
 	switch {
 	case v.help:
-	case set.NArg() > 0:
-		return fmt.Errorf("unexpected argument %q", set.Arg(0))
+	case flags.NArg() > 0:
+		return fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	case v.input == "":
 		return errors.New("-i is required")
 	case v.processor != "" && !v.usesOneOf(redoubtProcessors) && !v.usesOneOf(hadoopImageProcessors):

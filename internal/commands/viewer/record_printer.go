@@ -62,67 +62,76 @@ func (v *printableValue) addNamedValue(name string, value printableValue) {
 
 // newPrintableValue converts a Go value for printing. Bytes become hex; embedded structs are
 // flattened.
-func newPrintableValue(r reflect.Value) printableValue {
-	v := toPrintableByKind(r)
-	v.zero = !r.IsValid() || r.IsZero()
+func newPrintableValue(value reflect.Value) printableValue {
+	v := toPrintableByKind(value)
+	v.zero = !value.IsValid() || value.IsZero()
 	return v
 }
 
-func toPrintableByKind(r reflect.Value) printableValue {
-	switch r.Kind() {
+func toPrintableByKind(value reflect.Value) printableValue {
+	switch value.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		if r.IsNil() {
+		if value.IsNil() {
 			return printableValue{kind: kindLiteral, text: "null"}
 		}
-		return newPrintableValue(r.Elem())
+		return newPrintableValue(value.Elem())
 	case reflect.String:
-		return printableValue{kind: kindString, text: r.String()}
+		return printableValue{kind: kindString, text: value.String()}
 	case reflect.Slice, reflect.Array:
-		if r.Type().Elem().Kind() == reflect.Uint8 {
-			b := make([]byte, r.Len())
-			reflect.Copy(reflect.ValueOf(b), r)
+		if value.Type().Elem().Kind() == reflect.Uint8 {
+			b := make([]byte, value.Len())
+			reflect.Copy(reflect.ValueOf(b), value)
 			return printableValue{kind: kindString, text: hex.EncodeToString(b)}
 		}
 		v := printableValue{kind: kindList}
-		for i := range r.Len() {
-			v.values = append(v.values, newPrintableValue(r.Index(i)))
+		for i := range value.Len() {
+			v.values = append(v.values, newPrintableValue(value.Index(i)))
 		}
 		return v
 	case reflect.Struct:
-		v := printableValue{kind: kindFields}
-		for i := range r.NumField() {
-			f := r.Type().Field(i)
-			switch x := r.Field(i); {
-			case !f.IsExported():
-			case f.Anonymous && f.Type.Kind() == reflect.Struct:
-				inner := newPrintableValue(x)
-				v.names = append(v.names, inner.names...)
-				v.values = append(v.values, inner.values...)
-			case f.Name == "Replication" && x.CanUint() && x.Uint()&uint64(inode.Striped) != 0:
-				v.addField("ECPolicy", uint8(x.Uint()))
-			case f.Type == reflect.TypeFor[protocol.BlockDigest]() && x.IsZero(): // omit an unset SHA-256
-			case f.Name == "ID" && r.Type() == reflect.TypeFor[inode.BlockRecord]():
-				v.addField(f.Name, int64(x.Uint()))
-			case f.Name == "Action" && actionNames[r.Type()] != nil:
-				v.addField(f.Name, cmp.Or(actionNames[r.Type()][uint8(x.Uint())], fmt.Sprint(x.Uint())))
-			case f.Name == "Mask" && r.Type() == reflect.TypeFor[op.SetAttr]():
-				v.addField("Changes", listAttrNames(uint32(x.Uint())))
-			default:
-				v.addNamedValue(f.Name, newPrintableValue(x))
-			}
-		}
-		return v
+		return toPrintableStruct(value)
 	case reflect.Bool:
-		return printableValue{text: strconv.FormatBool(r.Bool())}
+		return printableValue{text: strconv.FormatBool(value.Bool())}
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		return printableValue{text: strconv.FormatInt(r.Int(), 10)}
+		return printableValue{text: strconv.FormatInt(value.Int(), 10)}
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		if r.Type() == reflect.TypeFor[dfs.BlockID]() { // print block IDs as signed, so that they match block file names
-			return printableValue{text: strconv.FormatInt(int64(r.Uint()), 10)}
+		// Print block IDs as signed, so that they match block file names.
+		if value.Type() == reflect.TypeFor[dfs.BlockID]() {
+			return printableValue{text: strconv.FormatInt(int64(value.Uint()), 10)}
 		}
-		return printableValue{text: strconv.FormatUint(r.Uint(), 10)}
+		return printableValue{text: strconv.FormatUint(value.Uint(), 10)}
 	}
-	return printableValue{kind: kindString, text: fmt.Sprint(r.Interface())}
+	return printableValue{kind: kindString, text: fmt.Sprint(value.Interface())}
+}
+
+// toPrintableStruct converts the exported fields of a struct, and decodes those whose raw numbers
+// would mean nothing to a reader.
+func toPrintableStruct(record reflect.Value) printableValue {
+	v := printableValue{kind: kindFields}
+	for i := range record.NumField() {
+		field := record.Type().Field(i)
+		switch value := record.Field(i); {
+		case !field.IsExported():
+		case field.Anonymous && field.Type.Kind() == reflect.Struct:
+			inner := newPrintableValue(value)
+			v.names = append(v.names, inner.names...)
+			v.values = append(v.values, inner.values...)
+		case field.Name == "Replication" && value.CanUint() && value.Uint()&uint64(inode.Striped) != 0:
+			v.addField("ECPolicy", uint8(value.Uint()))
+		case field.Type == reflect.TypeFor[protocol.BlockDigest]() && value.IsZero():
+		// Omit an unset SHA-256.
+		case field.Name == "ID" && record.Type() == reflect.TypeFor[inode.BlockRecord]():
+			v.addField(field.Name, int64(value.Uint()))
+		case field.Name == "Action" && actionNames[record.Type()] != nil:
+			action := actionNames[record.Type()][uint8(value.Uint())]
+			v.addField(field.Name, cmp.Or(action, fmt.Sprint(value.Uint())))
+		case field.Name == "Mask" && record.Type() == reflect.TypeFor[op.SetAttr]():
+			v.addField("Changes", listAttrNames(uint32(value.Uint())))
+		default:
+			v.addNamedValue(field.Name, newPrintableValue(value))
+		}
+	}
+	return v
 }
 
 // printer writes the viewer's output as text, JSON or XML: a header, then sections of records.
@@ -181,22 +190,22 @@ func (p *textPrinter) writeValue(v printableValue) {
 		p.w.WriteString(strconv.Quote(v.text))
 	case kindList:
 		p.w.WriteByte('[')
-		for i, x := range v.values {
+		for i, item := range v.values {
 			if i > 0 {
 				p.w.WriteByte(' ')
 			}
-			p.writeValue(x)
+			p.writeValue(item)
 		}
 		p.w.WriteByte(']')
 	case kindFields:
 		p.w.WriteByte('{')
 		gap := ""
-		for i, x := range v.values {
-			if x.zero {
+		for i, field := range v.values {
+			if field.zero {
 				continue
 			}
 			p.w.WriteString(gap + v.names[i] + "=")
-			p.writeValue(x)
+			p.writeValue(field)
 			gap = " "
 		}
 		p.w.WriteByte('}')
@@ -222,6 +231,7 @@ func (p *jsonPrinter) beginSection(name string) {
 	}
 	p.sections++
 	p.records = 0
+
 	p.w.WriteString("\n{\"name\":")
 	p.writeString(name)
 	p.w.WriteString(",\"records\":[")
@@ -232,6 +242,7 @@ func (p *jsonPrinter) printRecord(kind string, v printableValue) {
 		p.w.WriteByte(',')
 	}
 	p.records++
+
 	p.w.WriteString("\n{\"kind\":")
 	p.writeString(kind)
 	p.w.WriteString(",\"data\":")
@@ -258,12 +269,13 @@ func (p *jsonPrinter) writeValue(v printableValue) {
 	case kindString:
 		p.writeString(v.text)
 	default:
-		open, shut := byte('['), byte(']')
+		opening, closing := byte('['), byte(']')
 		if v.kind == kindFields {
-			open, shut = '{', '}'
+			opening, closing = '{', '}'
 		}
-		p.w.WriteByte(open)
-		for i, x := range v.values {
+
+		p.w.WriteByte(opening)
+		for i, item := range v.values {
 			if i > 0 {
 				p.w.WriteByte(',')
 			}
@@ -271,9 +283,9 @@ func (p *jsonPrinter) writeValue(v printableValue) {
 				p.writeString(v.names[i])
 				p.w.WriteByte(':')
 			}
-			p.writeValue(x)
+			p.writeValue(item)
 		}
-		p.w.WriteByte(shut)
+		p.w.WriteByte(closing)
 	}
 }
 
@@ -294,6 +306,7 @@ func (p *xmlPrinter) beginSection(name string) {
 		p.w.WriteString("</section>\n")
 	}
 	p.sections++
+
 	p.w.WriteString("<section name=\"")
 	p.writeEscaped(name)
 	p.w.WriteString("\">\n")
@@ -319,12 +332,12 @@ func (p *xmlPrinter) writeElement(name string, v printableValue) {
 	case kindString:
 		p.writeEscaped(v.text)
 	case kindList:
-		for _, x := range v.values {
-			p.writeElement("item", x)
+		for _, item := range v.values {
+			p.writeElement("item", item)
 		}
 	case kindFields:
-		for i, x := range v.values {
-			p.writeElement(v.names[i], x)
+		for i, field := range v.values {
+			p.writeElement(v.names[i], field)
 		}
 	}
 	p.w.WriteString("</" + name + ">")

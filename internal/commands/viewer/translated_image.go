@@ -13,8 +13,8 @@ import (
 )
 
 // translatedImage presents one of Redoubt's images as Hadoop would have saved its current tree. It
-// lists the snapshots, but not their contents, which Redoubt stores in another way. It omits the keys
-// that sign delegation tokens.
+// lists the snapshots, but not their contents, which Redoubt stores in another way. It omits the
+// keys that sign delegation tokens.
 type translatedImage struct {
 	format.Header
 	ns   *namespace.State
@@ -32,10 +32,13 @@ func loadTranslatedImage(path string) (*translatedImage, error) {
 		return nil, err
 	}
 	defer file.Close()
+
 	img := &translatedImage{ns: namespace.New(namespace.Options{}), ids: []dfs.InodeID{dfs.RootInodeID}}
 	if err := img.ns.Restore(file); err != nil {
 		return nil, err
 	}
+
+	// Walk the tree breadth first, to list its inodes and the children of each directory.
 	for pending := []dfs.InodeID{dfs.RootInodeID}; len(pending) > 0; pending = pending[1:] {
 		img.ns.SortChildren(pending[0])
 		children, _ := img.ns.ListDir(nil, pending[0], "", math.MaxInt32)
@@ -47,16 +50,23 @@ func loadTranslatedImage(path string) (*translatedImage, error) {
 			}
 		}
 		if len(children) > 0 {
-			img.ids, img.dirs = append(img.ids, entry.Children...), append(img.dirs, entry)
+			img.ids = append(img.ids, entry.Children...)
+			img.dirs = append(img.dirs, entry)
 		}
 	}
 	slices.Sort(img.ids)
+
 	counts := img.ns.Counts()
 	img.Header = format.Header{
-		Path: path, Layout: translatedLayout, LastInodeID: counts.NextInode - 1, NumInodes: int64(len(img.ids)),
+		Path:        path,
+		Layout:      translatedLayout,
+		LastInodeID: counts.NextInode - 1,
+		NumInodes:   int64(len(img.ids)),
 		NameSystem: format.NameSystem{
-			NamespaceID: file.Info().Cluster.NamespaceID, TxID: file.Info().TxID,
-			GenStamp: counts.NextStamp - 1, LastBlockID: counts.NextBlock - 1,
+			NamespaceID: file.Info().Cluster.NamespaceID,
+			TxID:        file.Info().TxID,
+			GenStamp:    counts.NextStamp - 1,
+			LastBlockID: counts.NextBlock - 1,
 		},
 	}
 	return img, nil
@@ -83,51 +93,72 @@ func (img *translatedImage) ReadDirectories(visit func(*format.Inode) error) err
 }
 
 func (img *translatedImage) translateInode(id dfs.InodeID) *format.Inode {
-	n, _ := img.ns.Inode(id)
-	in := &format.Inode{
-		ID: id, Name: []byte(img.ns.Name(id)), Owner: n.Owner, Group: n.Group,
-		Mode: n.Mode, ModTime: n.ModTime, ACL: img.ns.ACL(id), XAttrs: slices.Clone(img.ns.XAttrs(id)),
+	src, _ := img.ns.Inode(id)
+	dst := &format.Inode{
+		ID:      id,
+		Name:    []byte(img.ns.Name(id)),
+		Owner:   src.Owner,
+		Group:   src.Group,
+		Mode:    src.Mode,
+		ModTime: src.ModTime,
+		ACL:     img.ns.ACL(id),
+		XAttrs:  slices.Clone(img.ns.XAttrs(id)),
 	}
-	if n.IsDir() {
-		img.translateDirectory(in, &n)
+
+	if src.IsDir() {
+		img.translateDirectory(dst, &src)
 	} else {
-		img.translateFile(in, &n)
+		img.translateFile(dst, &src)
 	}
-	in.HasXAttrs = len(in.XAttrs) > 0
-	return in
+	dst.HasXAttrs = len(dst.XAttrs) > 0
+	return dst
 }
 
-func (img *translatedImage) translateFile(in *format.Inode, n *namespace.Inode) {
-	in.Type, in.AccessTime, in.BlockSize, in.StoragePolicy = format.File, n.AccessTime, n.BlockSize, n.Policy
-	if n.EC != nil {
-		in.Striped, in.ECPolicy = true, n.EC.ID
+func (img *translatedImage) translateFile(dst *format.Inode, src *namespace.Inode) {
+	dst.Type = format.File
+	dst.AccessTime = src.AccessTime
+	dst.BlockSize = src.BlockSize
+	dst.StoragePolicy = src.Policy
+	if src.EC != nil {
+		dst.Striped, dst.ECPolicy = true, src.EC.ID
 	} else {
-		in.Replication = n.Replication
+		dst.Replication = src.Replication
 	}
-	for _, b := range img.ns.Blocks(nil, n.ID, 0, math.MaxInt64) {
-		in.Blocks = append(in.Blocks, b.Block)
+
+	for _, block := range img.ns.Blocks(nil, src.ID, 0, math.MaxInt64) {
+		dst.Blocks = append(dst.Blocks, block.Block)
 	}
-	if open, ok := img.ns.LookupOpenFile(n.ID); ok {
-		in.UnderConstruction, in.ClientName, in.ClientMachine = true, open.Holder, open.Machine
+	if open, ok := img.ns.LookupOpenFile(src.ID); ok {
+		dst.UnderConstruction = true
+		dst.ClientName = open.Holder
+		dst.ClientMachine = open.Machine
 	}
 }
 
-func (img *translatedImage) translateDirectory(in *format.Inode, n *namespace.Inode) {
-	in.Type, in.NameQuota, in.SpaceQuota = format.Directory, -1, -1
-	if quota, ok := img.ns.Quota(n.ID); ok {
-		in.NameQuota, in.SpaceQuota = quota.NSLimit, quota.DSLimit
+func (img *translatedImage) translateDirectory(dst *format.Inode, src *namespace.Inode) {
+	dst.Type = format.Directory
+	dst.NameQuota, dst.SpaceQuota = -1, -1
+	if quota, ok := img.ns.Quota(src.ID); ok {
+		dst.NameQuota, dst.SpaceQuota = quota.NSLimit, quota.DSLimit
 	}
-	summary, _ := img.ns.StartContentSummary(n.ID)
+
+	summary, _ := img.ns.StartContentSummary(src.ID)
 	for i, limit := range summary.Sum.TypeQuota {
 		if limit >= 0 {
-			in.TypeQuotas = append(in.TypeQuotas, format.TypeQuota{Type: dfs.QuotaTypes[i], Limit: limit})
+			dst.TypeQuotas = append(dst.TypeQuotas, format.TypeQuota{Type: dfs.QuotaTypes[i], Limit: limit})
 		}
 	}
-	if n.ID == dfs.RootInodeID && in.NameQuota < 0 {
-		in.NameQuota = math.MaxInt64
+	if src.ID == dfs.RootInodeID && dst.NameQuota < 0 {
+		dst.NameQuota = math.MaxInt64
 	}
-	if n.Policy != 0 {
-		in.XAttrs = append(in.XAttrs, dfs.XAttr{Space: dfs.XAttrSystem, Name: format.StoragePolicyXAttr, Value: []byte{n.Policy}})
+
+	// Hadoop stores a directory's storage policy as an extended attribute.
+	if src.Policy != 0 {
+		dst.XAttrs = append(dst.XAttrs, dfs.XAttr{
+			Space: dfs.XAttrSystem,
+			Name:  format.StoragePolicyXAttr,
+			Value: []byte{src.Policy},
+		})
 	}
 }
 
@@ -154,13 +185,20 @@ func (img *translatedImage) ReadOpenFiles(visit func(*format.OpenFile) error) er
 func (img *translatedImage) ReadSnapshots() (table format.SnapshotTable, err error) {
 	for _, dir := range img.ns.SnapshottableDirs("") {
 		table.Snapshottable = append(table.Snapshottable, dir.Status.ID)
-		for _, s := range img.ns.Snapshots(dir.Status.ID) {
+		for _, snapshot := range img.ns.Snapshots(dir.Status.ID) {
 			root := format.Inode{
-				Type: format.Directory, ID: dir.Status.ID, Name: []byte(s.Status.Name), Owner: s.Status.Owner,
-				Group: s.Status.Group, Mode: s.Status.Mode, ModTime: s.Status.ModTime, NameQuota: -1, SpaceQuota: -1,
+				Type:       format.Directory,
+				ID:         dir.Status.ID,
+				Name:       []byte(snapshot.Status.Name),
+				Owner:      snapshot.Status.Owner,
+				Group:      snapshot.Status.Group,
+				Mode:       snapshot.Status.Mode,
+				ModTime:    snapshot.Status.ModTime,
+				NameQuota:  -1,
+				SpaceQuota: -1,
 			}
-			table.Snapshots = append(table.Snapshots, format.Snapshot{ID: int32(s.Number), Root: root})
-			table.NextID = max(table.NextID, int32(s.Number)+1)
+			table.Snapshots = append(table.Snapshots, format.Snapshot{ID: int32(snapshot.Number), Root: root})
+			table.NextID = max(table.NextID, int32(snapshot.Number)+1)
 		}
 	}
 	return table, nil
@@ -173,9 +211,10 @@ func (img *translatedImage) ReadECPolicies() (policies []format.ECPolicy, err er
 			all = append(all, *entry.Policy)
 		}
 	}
-	for _, p := range all {
-		p.State = img.ns.ECPolicyState(&p, "")
-		policies = append(policies, format.ECPolicy{ECPolicy: p})
+
+	for _, policy := range all {
+		policy.State = img.ns.ECPolicyState(&policy, "")
+		policies = append(policies, format.ECPolicy{ECPolicy: policy})
 	}
 	return policies, nil
 }

@@ -34,19 +34,21 @@ func RunEditsViewer(ctx context.Context, e *cli.Env, args []string) int {
 // runViewer implements the offline image and edits viewers (oiv and oev), with HDFS's flags. It
 // detects the file type from the first bytes, so either command accepts any file.
 func runViewer(ctx context.Context, e *cli.Env, command string, args []string) int {
-	v := viewerOptions{command: command}
-	set := v.newFlagSet()
-	set.SetOutput(e.Stderr)
+	opts := viewerOptions{command: command}
+	flags := opts.newFlagSet()
+	flags.SetOutput(e.Stderr)
 	usage := fmt.Sprintf("Usage: fs %s -i FILE [-o FILE] [-p PROCESSOR] [FLAGS]", command)
-	if err := v.parseArgs(set, args); err != nil {
+
+	if err := opts.parseArgs(flags, args); err != nil {
 		fmt.Fprintf(e.Stderr, "%s: %v\n%s\nfs %[1]s --help lists the flags.\n", command, err, usage)
 		return cli.ExitUsage
 	}
-	if v.help {
-		fmt.Fprintf(e.Stdout, "%s\n\n%s", usage, set.FlagUsagesWrapped(80))
+	if opts.help {
+		fmt.Fprintf(e.Stdout, "%s\n\n%s", usage, flags.FlagUsagesWrapped(80))
 		return 0
 	}
-	if err := v.dumpFile(ctx, e); err != nil {
+
+	if err := opts.dumpFile(ctx, e); err != nil {
 		fmt.Fprintf(e.Stderr, "%s: %v\n", command, err)
 		return cli.ExitFailed
 	}
@@ -66,6 +68,7 @@ func (v *viewerOptions) dumpFile(ctx context.Context, e *cli.Env) error {
 			return err
 		}
 	}
+
 	isRedoubt := bytes.HasPrefix(magic, []byte("RDBT"))
 	needsHadoop := v.usesOneOf(hadoopImageProcessors) && !v.usesOneOf(redoubtProcessors)
 	switch {
@@ -73,36 +76,43 @@ func (v *viewerOptions) dumpFile(ctx context.Context, e *cli.Env) error {
 		return v.dumpHadoopEdits(ctx, e, input)
 	case string(magic) == format.ImageMagic, needsHadoop && !isRedoubt:
 		return v.dumpHadoopImage(ctx, e, input)
-	case string(magic) == "RDBTIMAG" && v.usesOneOf(hadoopImageProcessors) && !strings.EqualFold(v.processor, "check"):
+	case string(magic) == "RDBTIMAG" && v.usesOneOf(hadoopImageProcessors) &&
+		!strings.EqualFold(v.processor, "check"):
 		img, err := loadTranslatedImage(input)
 		if err != nil {
 			return err
 		}
 		return v.printLikeHadoop(ctx, e, img)
 	}
+
 	if err := v.selectProcessor("Redoubt's files", redoubtProcessors); err != nil {
 		return err
 	}
 	return v.writeOutput(ctx, e, func(w *bufio.Writer) error {
-		d := &fileDumper{
-			ctx: ctx, dir: filepath.Dir(input), name: filepath.Base(input), w: w,
-			out: newPrinter(v.processor, w), checkOnly: v.processor == "check",
-			stats: map[string]*recordStat{},
+		dumper := &fileDumper{
+			ctx:       ctx,
+			dir:       filepath.Dir(input),
+			name:      filepath.Base(input),
+			w:         w,
+			out:       newPrinter(v.processor, w),
+			checkOnly: v.processor == "check",
+			stats:     map[string]*recordStat{},
 		}
+
 		switch {
 		case bytes.HasPrefix(magic, []byte("RDBTEDIT")):
-			return d.dumpEditLog()
-		case strings.HasSuffix(d.name, ".meta"):
-			return d.dumpBlockMeta()
+			return dumper.dumpEditLog()
+		case strings.HasSuffix(dumper.name, ".meta"):
+			return dumper.dumpBlockMeta()
 		case bytes.HasPrefix(magic, []byte("RDBTIMAG")), v.command == "oiv":
-			return d.dumpImage()
+			return dumper.dumpImage()
 		}
-		return d.dumpEditLog()
+		return dumper.dumpEditLog()
 	})
 }
 
-// writeOutput opens the output and calls write. If that fails, the output so far is kept: it is
-// what can be read of a damaged file.
+// writeOutput opens the output and calls write. If write fails, the output so far is kept: it is
+// what can be read of a corrupt file.
 func (v *viewerOptions) writeOutput(
 	ctx context.Context, e *cli.Env, write func(*bufio.Writer) error,
 ) (err error) {
@@ -111,6 +121,7 @@ func (v *viewerOptions) writeOutput(
 		if isSameFile(e.LocalPath(v.input), e.LocalPath(v.output)) {
 			return fmt.Errorf("%s is the input file; choose another output file", v.output)
 		}
+
 		var file *os.File
 		file, err = os.Create(e.LocalPath(v.output))
 		if err != nil {
@@ -123,6 +134,7 @@ func (v *viewerOptions) writeOutput(
 			out = io.MultiWriter(file, e.Stdout)
 		}
 	}
+
 	w := bufio.NewWriterSize(contextWriter{ctx, out}, 256<<10)
 	err = write(w)
 	return cmp.Or(w.Flush(), err) // a failed write is not a problem of the input
@@ -153,12 +165,13 @@ func readMagicBytes(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	b := make([]byte, 8)
-	n, err := io.ReadFull(file, b)
+
+	magic := make([]byte, 8)
+	n, err := io.ReadFull(file, magic)
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
 		err = nil
 	}
-	return b[:n], err
+	return magic[:n], err
 }
 
 // fileDumper prints, counts or verifies the records of an fsimage, edit log segment or block meta
@@ -198,6 +211,7 @@ func (d *fileDumper) printOrCountRecord(kind string, size int, build func() prin
 	if d.records%4096 == 0 && d.ctx.Err() != nil {
 		return d.ctx.Err()
 	}
+
 	if d.out != nil {
 		d.out.printRecord(kind, build())
 		return nil
@@ -207,13 +221,13 @@ func (d *fileDumper) printOrCountRecord(kind string, size int, build func() prin
 }
 
 func (d *fileDumper) countRecord(kind string, size int) {
-	s := d.stats[kind]
-	if s == nil {
-		s = new(recordStat)
-		d.stats[kind] = s
+	stat := d.stats[kind]
+	if stat == nil {
+		stat = new(recordStat)
+		d.stats[kind] = stat
 	}
-	s.count++
-	s.bytes += int64(size)
+	stat.count++
+	stat.bytes += int64(size)
 }
 
 // finishDump ends the viewer's output. Depending on the mode, it ends the printed document, prints
@@ -228,12 +242,12 @@ func (d *fileDumper) finishDump(summary string) {
 		kinds := slices.SortedFunc(maps.Keys(d.stats), func(a, b string) int {
 			return cmp.Or(cmp.Compare(d.stats[b].count, d.stats[a].count), cmp.Compare(a, b))
 		})
-		for _, k := range kinds {
-			s := d.stats[k]
-			if s.bytes > 0 {
-				fmt.Fprintf(d.w, "%12d %-20s %d bytes\n", s.count, k, s.bytes)
+		for _, kind := range kinds {
+			stat := d.stats[kind]
+			if stat.bytes > 0 {
+				fmt.Fprintf(d.w, "%12d %-20s %d bytes\n", stat.count, kind, stat.bytes)
 			} else {
-				fmt.Fprintf(d.w, "%12d %s\n", s.count, k)
+				fmt.Fprintf(d.w, "%12d %s\n", stat.count, kind)
 			}
 		}
 	}

@@ -27,6 +27,7 @@ func WriteDelimited(
 	if err != nil {
 		return err
 	}
+
 	header := []string{
 		"Path", "Replication", "ModificationTime", "AccessTime", "PreferredBlockSize", "BlocksCount",
 		"FileSize", "NSQUOTA", "DSQUOTA", "Permission", "UserName", "GroupName",
@@ -39,17 +40,18 @@ func WriteDelimited(
 	}
 	w.WriteString(strings.Join(header, opts.Delimiter) + "\n")
 
-	f := &rowFormatter{DelimitedOptions: opts}
-	for mode := range f.modes {
-		f.modes[mode] = cli.FormatMode(dfs.Mode(mode))
+	formatter := &rowFormatter{DelimitedOptions: opts}
+	for mode := range formatter.modes {
+		formatter.modes[mode] = cli.FormatMode(dfs.Mode(mode))
 	}
+
 	var row []byte
-	return img.ReadInodes(func(in *format.Inode) error {
-		path, ok := paths.appendPath(row[:0], in)
+	return img.ReadInodes(func(inode *format.Inode) error {
+		path, ok := paths.appendPath(row[:0], inode)
 		if !ok {
 			return ctx.Err()
 		}
-		row = f.appendColumns(escapeField(path, 0), in)
+		row = formatter.appendColumns(escapeField(path, 0), inode)
 		_, err := w.Write(row)
 		return err
 	})
@@ -62,37 +64,39 @@ type rowFormatter struct {
 }
 
 // appendColumns appends the rest of a row after its path.
-func (f *rowFormatter) appendColumns(b []byte, in *format.Inode) []byte {
-	b = f.appendNumber(b, int64(in.Replication))
-	b = f.appendTime(b, in.ModTime)
-	b = f.appendTime(b, in.AccessTime)
-	b = f.appendNumber(b, in.BlockSize)
-	b = f.appendNumber(b, int64(len(in.Blocks)))
-	b = f.appendNumber(b, fileSize(in))
-	b = f.appendNumber(b, in.NameQuota)
-	b = f.appendNumber(b, in.SpaceQuota)
+func (f *rowFormatter) appendColumns(b []byte, inode *format.Inode) []byte {
+	b = f.appendNumber(b, int64(inode.Replication))
+	b = f.appendTime(b, inode.ModTime)
+	b = f.appendTime(b, inode.AccessTime)
+	b = f.appendNumber(b, inode.BlockSize)
+	b = f.appendNumber(b, int64(len(inode.Blocks)))
+	b = f.appendNumber(b, fileSize(inode))
+	b = f.appendNumber(b, inode.NameQuota)
+	b = f.appendNumber(b, inode.SpaceQuota)
+
 	kind := byte('-')
-	if in.Type == format.Directory {
+	if inode.Type == format.Directory {
 		kind = 'd'
 	}
-	b = append(append(f.appendDelimiter(b), kind), f.modes[in.Mode]...)
-	if len(in.ACL) > 0 {
+	b = append(append(f.appendDelimiter(b), kind), f.modes[inode.Mode]...)
+	if len(inode.ACL) > 0 {
 		b = append(b, '+')
 	}
-	b = f.appendText(b, in.Owner)
-	b = f.appendText(b, in.Group)
+	b = f.appendText(b, inode.Owner)
+	b = f.appendText(b, inode.Group)
+
 	if f.StoragePolicy {
-		policy := in.StoragePolicy
-		if value := findDirectoryXAttr(in, format.StoragePolicyXAttr); len(value) > 0 {
+		policy := inode.StoragePolicy
+		if value := findDirectoryXAttr(inode, format.StoragePolicyXAttr); len(value) > 0 {
 			policy = value[0]
 		}
 		b = f.appendNumber(b, int64(policy))
 	}
 	if f.ECPolicy {
 		name := "-" // in Hadoop, also for a file with a user-defined policy
-		if value := findDirectoryXAttr(in, "hdfs.erasurecoding.policy"); len(value) > 4 {
+		if value := findDirectoryXAttr(inode, "hdfs.erasurecoding.policy"); len(value) > 4 {
 			name = string(value[4:]) // after its length
-		} else if policy := dfs.SystemECPolicy(in.ECPolicy); in.Striped && policy != nil {
+		} else if policy := dfs.SystemECPolicy(inode.ECPolicy); inode.Striped && policy != nil {
 			name = policy.Name
 		}
 		b = f.appendText(b, name)
@@ -101,10 +105,10 @@ func (f *rowFormatter) appendColumns(b []byte, in *format.Inode) []byte {
 }
 
 // findDirectoryXAttr returns the value of a directory's system attribute, or nil.
-func findDirectoryXAttr(in *format.Inode, name string) []byte {
-	for _, a := range in.XAttrs {
-		if in.Type == format.Directory && a.Space == dfs.XAttrSystem && a.Name == name {
-			return a.Value
+func findDirectoryXAttr(inode *format.Inode, name string) []byte {
+	for _, attr := range inode.XAttrs {
+		if inode.Type == format.Directory && attr.Space == dfs.XAttrSystem && attr.Name == name {
+			return attr.Value
 		}
 	}
 	return nil
@@ -136,6 +140,7 @@ func (f *rowFormatter) appendTime(b []byte, millis int64) []byte {
 	t = time.Unix(t.Unix()+int64(offset), 0).UTC()
 	year, month, day := t.Date()
 	hour, minute, _ := t.Clock()
+
 	b = f.appendNumber(b, int64(year))
 	for i, n := range [...]uint8{uint8(month), uint8(day), uint8(hour), uint8(minute)} {
 		b = append(b, "-- :"[i], '0'+n/10, '0'+n%10)

@@ -27,20 +27,22 @@ func WriteDistribution(
 	lastBucket := cmp.Or(opts.MaxSize, 128<<30) / step
 	counts := map[int64]int64{}
 	var inodes, files, dirs, blocks, space, largest int64
-	err := img.ReadInodes(func(in *format.Inode) error {
+	err := img.ReadInodes(func(inode *format.Inode) error {
 		if inodes%(1<<20) == 0 {
 			fmt.Fprintf(w, "Processed %d inodes.\n", inodes)
 		}
 		inodes++
-		switch in.Type {
+
+		switch inode.Type {
 		case format.Directory:
 			dirs++
 		case format.File:
-			size := fileSize(in)
+			size := fileSize(inode)
 			files++
-			blocks += int64(len(in.Blocks))
-			space += size * int64(in.Replication)
+			blocks += int64(len(inode.Blocks))
+			space += size * int64(inode.Replication)
 			largest = max(largest, size)
+
 			bucket := size / step
 			if size%step > 0 {
 				bucket++
@@ -64,6 +66,7 @@ func WriteDistribution(
 			fmt.Fprintf(w, "%d\t%d\n", upper, counts[bucket])
 			continue
 		}
+
 		lower := "[0 B"
 		if bucket > 0 {
 			lower = "(" + cli.FormatBinarySize(upper-step, "B", 2)
@@ -73,6 +76,7 @@ func WriteDistribution(
 		}
 		fmt.Fprintf(w, "%s, %s]\t%d\n", lower, cli.FormatBinarySize(upper, "B", 2), counts[bucket])
 	}
+
 	fmt.Fprintf(w, "totalFiles = %d\ntotalDirectories = %d\ntotalBlocks = %d\ntotalSpace = %d\n"+
 		"maxFileSize = %d\n", files, dirs, blocks, space, largest)
 	return nil

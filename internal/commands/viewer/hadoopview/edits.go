@@ -20,10 +20,11 @@ type EditSource func(visit func(*format.Edit) error) error
 // covers the edits until then.
 func WriteEditStats(w *bufio.Writer, layout int32, read EditSource) error {
 	var counts [format.NumOpCodes]int64
-	err := read(func(e *format.Edit) error {
-		counts[e.Code]++
+	err := read(func(edit *format.Edit) error {
+		counts[edit.Code]++
 		return nil
 	})
+
 	const row = "    %-30.30s (%3d): %d\n"
 	fmt.Fprintf(w, "    %-30s      : %d\n", "VERSION", layout)
 	for code, n := range counts {
@@ -40,14 +41,15 @@ func WriteEditsXML(w *bufio.Writer, layout int32, read EditSource) error {
 	x.WriteString(`<?xml version="1.0" encoding="UTF-8" standalone="yes"?>` + "\n")
 	x.openElement("EDITS")
 	x.writeNumber("EDITS_VERSION", int64(layout))
-	err := read(func(e *format.Edit) error {
+
+	err := read(func(edit *format.Edit) error {
 		x.openElement("RECORD")
-		x.writeText("OPCODE", e.Code.String())
+		x.writeText("OPCODE", edit.Code.String())
 		x.openElement("DATA")
-		x.writeNumber("TXID", int64(e.TxID))
-		x.writeFields(e)
-		if e.HasCall {
-			x.writeCall(e.Call)
+		x.writeNumber("TXID", int64(edit.TxID))
+		x.writeFields(edit)
+		if edit.HasCall {
+			x.writeCall(edit.Call)
 		}
 		x.closeElement()
 		x.closeElement()
@@ -93,6 +95,7 @@ func (x *editsXML) writeText(name, text string) {
 		x.writeLine("<", name, "/>")
 		return
 	}
+
 	b := x.AvailableBuffer()
 	for _, c := range text {
 		if c == '\r' || 0x7f <= c && c <= 0x9f || c > 0xffff { // as Java's XML serializer does
@@ -105,169 +108,169 @@ func (x *editsXML) writeText(name, text string) {
 }
 
 // writeFields writes the fields that depend on the operation. LENGTH is a relic, and always 0.
-func (x *editsXML) writeFields(e *format.Edit) {
-	switch e.Code {
+func (x *editsXML) writeFields(edit *format.Edit) {
+	switch edit.Code {
 	case format.OpAdd, format.OpClose:
 		x.writeNumber("LENGTH", 0)
-		x.writeNumber("INODEID", int64(e.Inode))
-		x.writeText("PATH", e.Path)
-		x.writeNumber("REPLICATION", int64(e.Replication))
-		x.writeNumber("MTIME", e.Time)
-		x.writeNumber("ATIME", e.AccessTime)
-		x.writeNumber("BLOCKSIZE", e.BlockSize)
-		x.writeText("CLIENT_NAME", e.ClientName)
-		x.writeText("CLIENT_MACHINE", e.ClientMachine)
-		x.writeText("OVERWRITE", strconv.FormatBool(e.Overwrite))
-		x.writeBlocks(e.Blocks)
-		x.writePermission(e)
-		if e.Code == format.OpAdd {
-			x.writeACL(e.ACL)
-			x.writeNumber("ERASURE_CODING_POLICY_ID", int64(e.ECPolicyID))
+		x.writeNumber("INODEID", int64(edit.Inode))
+		x.writeText("PATH", edit.Path)
+		x.writeNumber("REPLICATION", int64(edit.Replication))
+		x.writeNumber("MTIME", edit.Time)
+		x.writeNumber("ATIME", edit.AccessTime)
+		x.writeNumber("BLOCKSIZE", edit.BlockSize)
+		x.writeText("CLIENT_NAME", edit.ClientName)
+		x.writeText("CLIENT_MACHINE", edit.ClientMachine)
+		x.writeText("OVERWRITE", strconv.FormatBool(edit.Overwrite))
+		x.writeBlocks(edit.Blocks)
+		x.writePermission(edit)
+		if edit.Code == format.OpAdd {
+			x.writeACL(edit.ACL)
+			x.writeNumber("ERASURE_CODING_POLICY_ID", int64(edit.ECPolicyID))
 		}
 	case format.OpAppend:
-		x.writeText("PATH", e.Path)
-		x.writeText("CLIENT_NAME", e.ClientName)
-		x.writeText("CLIENT_MACHINE", e.ClientMachine)
-		x.writeText("NEWBLOCK", strconv.FormatBool(e.NewBlock))
+		x.writeText("PATH", edit.Path)
+		x.writeText("CLIENT_NAME", edit.ClientName)
+		x.writeText("CLIENT_MACHINE", edit.ClientMachine)
+		x.writeText("NEWBLOCK", strconv.FormatBool(edit.NewBlock))
 	case format.OpAddBlock, format.OpUpdateBlocks:
-		x.writeText("PATH", e.Path)
-		x.writeBlocks(e.Blocks)
+		x.writeText("PATH", edit.Path)
+		x.writeBlocks(edit.Blocks)
 	case format.OpTruncate:
-		x.writeText("SRC", e.Path)
-		x.writeText("CLIENTNAME", e.ClientName)
-		x.writeText("CLIENTMACHINE", e.ClientMachine)
-		x.writeNumber("NEWLENGTH", e.Length)
-		x.writeNumber("TIMESTAMP", e.Time)
-		x.writeBlocks(e.Blocks)
+		x.writeText("SRC", edit.Path)
+		x.writeText("CLIENTNAME", edit.ClientName)
+		x.writeText("CLIENTMACHINE", edit.ClientMachine)
+		x.writeNumber("NEWLENGTH", edit.Length)
+		x.writeNumber("TIMESTAMP", edit.Time)
+		x.writeBlocks(edit.Blocks)
 	case format.OpReassignLease:
-		x.writeText("LEASEHOLDER", e.ClientName)
-		x.writeText("PATH", e.Path)
-		x.writeText("NEWHOLDER", e.NewName)
+		x.writeText("LEASEHOLDER", edit.ClientName)
+		x.writeText("PATH", edit.Path)
+		x.writeText("NEWHOLDER", edit.NewName)
 	case format.OpAllocateBlockID:
-		x.writeNumber("BLOCK_ID", int64(e.BlockID))
+		x.writeNumber("BLOCK_ID", int64(edit.BlockID))
 	case format.OpSetGenStampV1:
-		x.writeNumber("GENSTAMP", int64(e.GenStamp))
+		x.writeNumber("GENSTAMP", int64(edit.GenStamp))
 	case format.OpSetGenStampV2:
-		x.writeNumber("GENSTAMPV2", int64(e.GenStamp))
+		x.writeNumber("GENSTAMPV2", int64(edit.GenStamp))
 	case format.OpMkdir:
 		x.writeNumber("LENGTH", 0)
-		x.writeNumber("INODEID", int64(e.Inode))
-		x.writeText("PATH", e.Path)
-		x.writeNumber("TIMESTAMP", e.Time)
-		x.writePermission(e)
-		x.writeACL(e.ACL)
-		x.writeXAttrs(e.XAttrs)
+		x.writeNumber("INODEID", int64(edit.Inode))
+		x.writeText("PATH", edit.Path)
+		x.writeNumber("TIMESTAMP", edit.Time)
+		x.writePermission(edit)
+		x.writeACL(edit.ACL)
+		x.writeXAttrs(edit.XAttrs)
 	case format.OpSymlink:
 		x.writeNumber("LENGTH", 0)
-		x.writeNumber("INODEID", int64(e.Inode))
-		x.writeText("PATH", e.Path)
-		x.writeText("VALUE", e.Dst)
-		x.writeNumber("MTIME", e.Time)
-		x.writeNumber("ATIME", e.AccessTime)
-		x.writePermission(e)
+		x.writeNumber("INODEID", int64(edit.Inode))
+		x.writeText("PATH", edit.Path)
+		x.writeText("VALUE", edit.Dst)
+		x.writeNumber("MTIME", edit.Time)
+		x.writeNumber("ATIME", edit.AccessTime)
+		x.writePermission(edit)
 	case format.OpDelete:
 		x.writeNumber("LENGTH", 0)
-		x.writeText("PATH", e.Path)
-		x.writeNumber("TIMESTAMP", e.Time)
+		x.writeText("PATH", edit.Path)
+		x.writeNumber("TIMESTAMP", edit.Time)
 	case format.OpRenameOld, format.OpRename:
 		x.writeNumber("LENGTH", 0)
-		x.writeText("SRC", e.Path)
-		x.writeText("DST", e.Dst)
-		x.writeNumber("TIMESTAMP", e.Time)
-		if e.Code == format.OpRename {
+		x.writeText("SRC", edit.Path)
+		x.writeText("DST", edit.Dst)
+		x.writeNumber("TIMESTAMP", edit.Time)
+		if edit.Code == format.OpRename {
 			var names []string
-			for _, option := range e.RenameOptions {
+			for _, option := range edit.RenameOptions {
 				names = append(names, renameOptions[option])
 			}
 			x.writeText("OPTIONS", strings.Join(names, "|"))
 		}
 	case format.OpConcat:
 		x.writeNumber("LENGTH", 0)
-		x.writeText("TRG", e.Path)
-		x.writeNumber("TIMESTAMP", e.Time)
+		x.writeText("TRG", edit.Path)
+		x.writeNumber("TIMESTAMP", edit.Time)
 		x.openElement("SOURCES")
-		for i, source := range e.Sources {
+		for i, source := range edit.Sources {
 			x.writeText("SOURCE"+strconv.Itoa(i+1), source)
 		}
 		x.closeElement()
 	case format.OpSetReplication:
-		x.writeText("PATH", e.Path)
-		x.writeNumber("REPLICATION", int64(e.Replication))
+		x.writeText("PATH", edit.Path)
+		x.writeNumber("REPLICATION", int64(edit.Replication))
 	case format.OpSetPermissions:
-		x.writeText("SRC", e.Path)
-		x.writeNumber("MODE", int64(e.Mode))
+		x.writeText("SRC", edit.Path)
+		x.writeNumber("MODE", int64(edit.Mode))
 	case format.OpSetOwner:
-		x.writeText("SRC", e.Path)
-		if e.Owner != "" {
-			x.writeText("USERNAME", e.Owner)
+		x.writeText("SRC", edit.Path)
+		if edit.Owner != "" {
+			x.writeText("USERNAME", edit.Owner)
 		}
-		if e.Group != "" {
-			x.writeText("GROUPNAME", e.Group)
+		if edit.Group != "" {
+			x.writeText("GROUPNAME", edit.Group)
 		}
 	case format.OpTimes:
 		x.writeNumber("LENGTH", 0)
-		x.writeText("PATH", e.Path)
-		x.writeNumber("MTIME", e.Time)
-		x.writeNumber("ATIME", e.AccessTime)
+		x.writeText("PATH", edit.Path)
+		x.writeNumber("MTIME", edit.Time)
+		x.writeNumber("ATIME", edit.AccessTime)
 	case format.OpSetStoragePolicy:
-		x.writeText("PATH", e.Path)
-		x.writeNumber("POLICYID", int64(e.StoragePolicy))
+		x.writeText("PATH", edit.Path)
+		x.writeNumber("POLICYID", int64(edit.StoragePolicy))
 	case format.OpClearNSQuota:
-		x.writeText("SRC", e.Path)
+		x.writeText("SRC", edit.Path)
 	case format.OpSetNSQuota:
-		x.writeText("SRC", e.Path)
-		x.writeNumber("NSQUOTA", e.NameQuota)
+		x.writeText("SRC", edit.Path)
+		x.writeNumber("NSQUOTA", edit.NameQuota)
 	case format.OpSetQuota:
-		x.writeText("SRC", e.Path)
-		x.writeNumber("NSQUOTA", e.NameQuota)
-		x.writeNumber("DSQUOTA", e.SpaceQuota)
+		x.writeText("SRC", edit.Path)
+		x.writeNumber("NSQUOTA", edit.NameQuota)
+		x.writeNumber("DSQUOTA", edit.SpaceQuota)
 	case format.OpSetTypeQuota:
-		x.writeText("SRC", e.Path)
-		x.writeNumber("STORAGETYPE", int64(slices.Index(format.StorageTypes, e.StorageType)))
-		x.writeNumber("DSQUOTA", e.SpaceQuota)
+		x.writeText("SRC", edit.Path)
+		x.writeNumber("STORAGETYPE", int64(slices.Index(format.StorageTypes, edit.StorageType)))
+		x.writeNumber("DSQUOTA", edit.SpaceQuota)
 	case format.OpSetACL:
-		x.writeText("SRC", e.Path)
-		x.writeACL(e.ACL)
+		x.writeText("SRC", edit.Path)
+		x.writeACL(edit.ACL)
 	case format.OpSetXAttr, format.OpRemoveXAttr:
-		x.writeText("SRC", e.Path)
-		x.writeXAttrs(e.XAttrs)
+		x.writeText("SRC", edit.Path)
+		x.writeXAttrs(edit.XAttrs)
 	case format.OpAllowSnapshot, format.OpDisallowSnapshot:
-		x.writeText("SNAPSHOTROOT", e.Path)
+		x.writeText("SNAPSHOTROOT", edit.Path)
 	case format.OpCreateSnapshot, format.OpDeleteSnapshot:
-		x.writeText("SNAPSHOTROOT", e.Path)
-		x.writeText("SNAPSHOTNAME", e.Name)
-		x.writeNumber("MTIME", e.Time)
+		x.writeText("SNAPSHOTROOT", edit.Path)
+		x.writeText("SNAPSHOTNAME", edit.Name)
+		x.writeNumber("MTIME", edit.Time)
 	case format.OpRenameSnapshot:
-		x.writeText("SNAPSHOTROOT", e.Path)
-		x.writeText("SNAPSHOTOLDNAME", e.Name)
-		x.writeText("SNAPSHOTNEWNAME", e.NewName)
-		x.writeNumber("MTIME", e.Time)
+		x.writeText("SNAPSHOTROOT", edit.Path)
+		x.writeText("SNAPSHOTOLDNAME", edit.Name)
+		x.writeText("SNAPSHOTNEWNAME", edit.NewName)
+		x.writeNumber("MTIME", edit.Time)
 	case format.OpGetDelegationToken, format.OpRenewDelegationToken:
-		x.writeToken(&e.Token)
-		x.writeNumber("EXPIRY_TIME", e.Token.Expiry)
+		x.writeToken(&edit.Token)
+		x.writeNumber("EXPIRY_TIME", edit.Token.Expiry)
 	case format.OpCancelDelegationToken:
-		x.writeToken(&e.Token)
+		x.writeToken(&edit.Token)
 	case format.OpUpdateMasterKey:
 		x.openElement("DELEGATION_KEY")
-		x.writeNumber("KEY_ID", int64(e.Key.ID))
-		x.writeNumber("EXPIRY_DATE", e.Key.Expiry)
-		if e.Key.Secret != nil {
-			x.writeText("KEY", hex.EncodeToString(e.Key.Secret))
+		x.writeNumber("KEY_ID", int64(edit.Key.ID))
+		x.writeNumber("EXPIRY_DATE", edit.Key.Expiry)
+		if edit.Key.Secret != nil {
+			x.writeText("KEY", hex.EncodeToString(edit.Key.Secret))
 		}
 		x.closeElement()
 	case format.OpAddCacheDirective, format.OpModifyCacheDirective,
 		format.OpRemoveCacheDirective:
-		x.writeCacheDirective(&e.Directive)
+		x.writeCacheDirective(&edit.Directive)
 	case format.OpAddCachePool, format.OpModifyCachePool, format.OpRemoveCachePool:
-		x.writeCachePool(&e.Pool)
+		x.writeCachePool(&edit.Pool)
 	case format.OpAddECPolicy:
-		x.writeECPolicy(&e.ECPolicy)
+		x.writeECPolicy(&edit.ECPolicy)
 	case format.OpEnableECPolicy, format.OpDisableECPolicy, format.OpRemoveECPolicy:
-		x.writeText("POLICYNAME", e.Name)
+		x.writeText("POLICYNAME", edit.Name)
 	case format.OpRollingUpgradeStart:
-		x.writeNumber("STARTTIME", e.Time)
+		x.writeNumber("STARTTIME", edit.Time)
 	case format.OpRollingUpgradeFinalize:
-		x.writeNumber("FINALIZETIME", e.Time)
+		x.writeNumber("FINALIZETIME", edit.Time)
 	}
 }
 
@@ -287,20 +290,20 @@ func (x *editsXML) writeCall(call protocol.CallID) {
 }
 
 func (x *editsXML) writeBlocks(blocks []dfs.Block) {
-	for _, b := range blocks {
+	for _, block := range blocks {
 		x.openElement("BLOCK")
-		x.writeNumber("BLOCK_ID", int64(b.ID))
-		x.writeNumber("NUM_BYTES", b.Length)
-		x.writeNumber("GENSTAMP", int64(b.GenStamp))
+		x.writeNumber("BLOCK_ID", int64(block.ID))
+		x.writeNumber("NUM_BYTES", block.Length)
+		x.writeNumber("GENSTAMP", int64(block.GenStamp))
 		x.closeElement()
 	}
 }
 
-func (x *editsXML) writePermission(e *format.Edit) {
+func (x *editsXML) writePermission(edit *format.Edit) {
 	x.openElement("PERMISSION_STATUS")
-	x.writeText("USERNAME", e.Owner)
-	x.writeText("GROUPNAME", e.Group)
-	x.writeNumber("MODE", int64(e.Mode))
+	x.writeText("USERNAME", edit.Owner)
+	x.writeText("GROUPNAME", edit.Group)
+	x.writeNumber("MODE", int64(edit.Mode))
 	x.closeElement()
 }
 
@@ -318,78 +321,78 @@ func (x *editsXML) writeACL(acl []dfs.ACLEntry) {
 }
 
 func (x *editsXML) writeXAttrs(attrs []dfs.XAttr) {
-	for _, a := range attrs {
+	for _, attr := range attrs {
 		x.openElement("XATTR")
-		x.writeText("NAMESPACE", xattrNamespaces[a.Space])
-		x.writeText("NAME", a.Name)
-		if a.Value != nil {
-			x.writeText("VALUE", "0x"+hex.EncodeToString(a.Value))
+		x.writeText("NAMESPACE", xattrNamespaces[attr.Space])
+		x.writeText("NAME", attr.Name)
+		if attr.Value != nil {
+			x.writeText("VALUE", "0x"+hex.EncodeToString(attr.Value))
 		}
 		x.closeElement()
 	}
 }
 
-func (x *editsXML) writeToken(t *format.DelegationToken) {
+func (x *editsXML) writeToken(token *format.DelegationToken) {
 	x.openElement("DELEGATION_TOKEN_IDENTIFIER")
 	x.writeText("KIND", "HDFS_DELEGATION_TOKEN")
-	x.writeNumber("SEQUENCE_NUMBER", int64(t.Sequence))
-	x.writeText("OWNER", t.Owner)
-	x.writeText("RENEWER", t.Renewer)
-	x.writeText("REALUSER", t.RealUser)
-	x.writeNumber("ISSUE_DATE", t.Issued)
-	x.writeNumber("MAX_DATE", t.MaxDate)
-	x.writeNumber("MASTER_KEY_ID", int64(t.KeyID))
+	x.writeNumber("SEQUENCE_NUMBER", int64(token.Sequence))
+	x.writeText("OWNER", token.Owner)
+	x.writeText("RENEWER", token.Renewer)
+	x.writeText("REALUSER", token.RealUser)
+	x.writeNumber("ISSUE_DATE", token.Issued)
+	x.writeNumber("MAX_DATE", token.MaxDate)
+	x.writeNumber("MASTER_KEY_ID", int64(token.KeyID))
 	x.closeElement()
 }
 
-func (x *editsXML) writeCacheDirective(d *format.CacheDirective) {
-	x.writeNumber("ID", d.ID)
-	if d.Path != nil {
-		x.writeText("PATH", *d.Path)
+func (x *editsXML) writeCacheDirective(directive *format.CacheDirective) {
+	x.writeNumber("ID", directive.ID)
+	if directive.Path != nil {
+		x.writeText("PATH", *directive.Path)
 	}
-	if d.Replication != nil {
-		x.writeNumber("REPLICATION", *d.Replication)
+	if directive.Replication != nil {
+		x.writeNumber("REPLICATION", *directive.Replication)
 	}
-	if d.Pool != nil {
-		x.writeText("POOL", *d.Pool)
+	if directive.Pool != nil {
+		x.writeText("POOL", *directive.Pool)
 	}
-	if d.Expiry != nil {
-		x.writeNumber("EXPIRATION", *d.Expiry)
-	}
-}
-
-func (x *editsXML) writeCachePool(p *format.CachePool) {
-	x.writeText("POOLNAME", p.Name)
-	if p.Owner != nil {
-		x.writeText("OWNERNAME", *p.Owner)
-	}
-	if p.Group != nil {
-		x.writeText("GROUPNAME", *p.Group)
-	}
-	if p.Mode != nil {
-		x.writeNumber("MODE", *p.Mode)
-	}
-	if p.Limit != nil {
-		x.writeNumber("LIMIT", *p.Limit)
-	}
-	if p.MaxRelativeExpiry != nil {
-		x.writeNumber("MAXRELATIVEEXPIRY", *p.MaxRelativeExpiry)
-	}
-	if p.Replication != nil {
-		x.writeNumber("DEFAULTREPLICATION", *p.Replication)
+	if directive.Expiry != nil {
+		x.writeNumber("EXPIRATION", *directive.Expiry)
 	}
 }
 
-func (x *editsXML) writeECPolicy(p *format.ECPolicy) {
-	x.writeText("CODEC", p.Codec)
-	x.writeNumber("DATAUNITS", int64(p.Data))
-	x.writeNumber("PARITYUNITS", int64(p.Parity))
-	x.writeNumber("CELLSIZE", int64(p.CellSize))
-	x.writeNumber("EXTRAOPTIONS", int64(len(p.Options)))
-	for _, o := range p.Options {
+func (x *editsXML) writeCachePool(pool *format.CachePool) {
+	x.writeText("POOLNAME", pool.Name)
+	if pool.Owner != nil {
+		x.writeText("OWNERNAME", *pool.Owner)
+	}
+	if pool.Group != nil {
+		x.writeText("GROUPNAME", *pool.Group)
+	}
+	if pool.Mode != nil {
+		x.writeNumber("MODE", *pool.Mode)
+	}
+	if pool.Limit != nil {
+		x.writeNumber("LIMIT", *pool.Limit)
+	}
+	if pool.MaxRelativeExpiry != nil {
+		x.writeNumber("MAXRELATIVEEXPIRY", *pool.MaxRelativeExpiry)
+	}
+	if pool.Replication != nil {
+		x.writeNumber("DEFAULTREPLICATION", *pool.Replication)
+	}
+}
+
+func (x *editsXML) writeECPolicy(policy *format.ECPolicy) {
+	x.writeText("CODEC", policy.Codec)
+	x.writeNumber("DATAUNITS", int64(policy.Data))
+	x.writeNumber("PARITYUNITS", int64(policy.Parity))
+	x.writeNumber("CELLSIZE", int64(policy.CellSize))
+	x.writeNumber("EXTRAOPTIONS", int64(len(policy.Options)))
+	for _, option := range policy.Options {
 		x.openElement("EXTRAOPTION")
-		x.writeText("KEY", o.Key)
-		x.writeText("VALUE", o.Value)
+		x.writeText("KEY", option.Key)
+		x.writeText("VALUE", option.Value)
 		x.closeElement()
 	}
 }

@@ -20,6 +20,7 @@ func WriteImageXML(w *bufio.Writer, img Image) error {
 	x.writeNumber("layoutVersion", int64(img.Describe().Layout))
 	x.writeNumber("onDiskVersion", 1)
 	x.writeText("oivRevision", "redoubt-"+version.String())
+
 	x.WriteString("</version>\n<NameSection>")
 	x.writeNumber("namespaceId", int64(int32(img.Describe().NamespaceID)))
 	x.writeNumber("genstampV1", int64(img.Describe().LegacyGenStamp))
@@ -28,10 +29,13 @@ func WriteImageXML(w *bufio.Writer, img Image) error {
 	x.writeNumber("lastAllocatedBlockId", int64(img.Describe().LastBlockID))
 	x.writeNumber("txid", int64(img.Describe().TxID))
 	x.WriteString("</NameSection>\n")
+
 	if err := x.writeECPolicies(); err != nil {
 		return err
 	}
-	for _, s := range []struct {
+
+	// The remaining sections, in the order in which Hadoop prints them.
+	sections := []struct {
 		section, element, suffix string
 		write                    func() error
 	}{
@@ -43,7 +47,8 @@ func WriteImageXML(w *bufio.Writer, img Image) error {
 		{format.SectionDiffs, "SnapshotDiffSection", "\n", x.writeDiffs},
 		{format.SectionSecrets, "SecretManagerSection", "", x.writeSecrets},
 		{format.SectionCaches, "CacheManagerSection", "\n", x.writeCaches},
-	} {
+	}
+	for _, s := range sections {
 		if !img.HasSection(s.section) {
 			continue
 		}
@@ -54,6 +59,7 @@ func WriteImageXML(w *bufio.Writer, img Image) error {
 		x.writeTag("</", s.element)
 		x.WriteString(s.suffix)
 	}
+
 	x.WriteString("</fsimage>\n")
 	return nil
 }
@@ -101,23 +107,25 @@ func (x imageXML) writeECPolicies() error {
 	if err != nil || len(policies) == 0 {
 		return err
 	}
+
 	x.WriteString("<ErasureCodingSection>\n")
-	for _, p := range policies {
+	for _, policy := range policies {
 		x.WriteString("<erasureCodingPolicy>\n")
-		x.writeNumber("policyId", int64(p.ID))
-		x.writeText("policyName", p.Name)
-		x.writeNumber("cellSize", int64(p.CellSize))
-		x.writeText("policyState", p.State.String())
+		x.writeNumber("policyId", int64(policy.ID))
+		x.writeText("policyName", policy.Name)
+		x.writeNumber("cellSize", int64(policy.CellSize))
+		x.writeText("policyState", policy.State.String())
+
 		x.WriteString("<ecSchema>\n")
-		x.writeText("codecName", p.Codec)
-		x.writeNumber("dataUnits", int64(p.Data))
-		x.writeNumber("parityUnits", int64(p.Parity))
-		if len(p.Options) > 0 {
+		x.writeText("codecName", policy.Codec)
+		x.writeNumber("dataUnits", int64(policy.Data))
+		x.writeNumber("parityUnits", int64(policy.Parity))
+		if len(policy.Options) > 0 {
 			x.WriteString("<extraOptions>\n")
-			for _, o := range p.Options {
+			for _, option := range policy.Options {
 				x.WriteString("<option>\n")
-				x.writeText("key", o.Key)
-				x.writeText("value", o.Value)
+				x.writeText("key", option.Key)
+				x.writeText("value", option.Value)
 				x.WriteString("</option>\n")
 			}
 			x.WriteString("</extraOptions>\n")
@@ -131,9 +139,9 @@ func (x imageXML) writeECPolicies() error {
 func (x imageXML) writeInodes() error {
 	x.writeNumber("lastInodeId", int64(x.img.Describe().LastInodeID))
 	x.writeNumber("numInodes", x.img.Describe().NumInodes)
-	return x.img.ReadInodes(func(in *format.Inode) error {
+	return x.img.ReadInodes(func(inode *format.Inode) error {
 		x.WriteString("<inode>")
-		x.writeInode(in)
+		x.writeInode(inode)
 		x.WriteString("</inode>\n")
 		return checkWriter(x.Writer)
 	})
@@ -143,48 +151,50 @@ var inodeTypes = [...]string{
 	format.File: "FILE", format.Directory: "DIRECTORY", format.Symlink: "SYMLINK",
 }
 
-func (x imageXML) writeInode(in *format.Inode) {
-	x.writeNumber("id", int64(in.ID))
-	x.writeText("type", inodeTypes[in.Type])
-	x.writeText("name", string(in.Name))
-	switch in.Type {
+func (x imageXML) writeInode(inode *format.Inode) {
+	x.writeNumber("id", int64(inode.ID))
+	x.writeText("type", inodeTypes[inode.Type])
+	x.writeText("name", string(inode.Name))
+
+	switch inode.Type {
 	case format.File:
-		x.writeFile(in)
+		x.writeFile(inode)
 	case format.Directory:
-		x.writeDirectory(in)
+		x.writeDirectory(inode)
 	case format.Symlink:
-		x.writeAttributes(in)
-		x.writeText("target", string(in.Target))
-		x.writeNumber("mtime", in.ModTime)
-		x.writeNumber("atime", in.AccessTime)
+		x.writeAttributes(inode)
+		x.writeText("target", string(inode.Target))
+		x.writeNumber("mtime", inode.ModTime)
+		x.writeNumber("atime", inode.AccessTime)
 	}
 }
 
 // missingFile is what Hadoop prints for a file diff without a copy of the attributes.
 var missingFile = new(format.Inode)
 
-func (x imageXML) writeFile(in *format.Inode) {
-	if in.Striped {
+func (x imageXML) writeFile(inode *format.Inode) {
+	if inode.Striped {
 		x.writeNumber("replication", 1)
 	} else {
-		x.writeNumber("replication", int64(in.Replication))
+		x.writeNumber("replication", int64(inode.Replication))
 	}
-	x.writeNumber("mtime", in.ModTime)
-	x.writeNumber("atime", in.AccessTime)
-	x.writeNumber("preferredBlockSize", in.BlockSize)
-	x.writeAttributes(in)
-	x.writeBlocks(in.Blocks)
-	if in != missingFile {
-		x.writeNumber("storagePolicyId", int64(in.StoragePolicy))
+	x.writeNumber("mtime", inode.ModTime)
+	x.writeNumber("atime", inode.AccessTime)
+	x.writeNumber("preferredBlockSize", inode.BlockSize)
+	x.writeAttributes(inode)
+	x.writeBlocks(inode.Blocks)
+
+	if inode != missingFile {
+		x.writeNumber("storagePolicyId", int64(inode.StoragePolicy))
 	}
-	if in.Striped {
+	if inode.Striped {
 		x.writeText("blockType", "STRIPED")
-		x.writeNumber("erasureCodingPolicyId", int64(in.ECPolicy))
+		x.writeNumber("erasureCodingPolicyId", int64(inode.ECPolicy))
 	}
-	if in.UnderConstruction {
+	if inode.UnderConstruction {
 		x.WriteString("<file-under-construction>")
-		x.writeText("clientName", in.ClientName)
-		x.writeText("clientMachine", in.ClientMachine)
+		x.writeText("clientName", inode.ClientName)
+		x.writeText("clientMachine", inode.ClientMachine)
 		x.WriteString("</file-under-construction>\n")
 	}
 }
@@ -193,52 +203,55 @@ func (x imageXML) writeBlocks(blocks []dfs.Block) {
 	if len(blocks) == 0 {
 		return
 	}
+
 	x.WriteString("<blocks>")
-	for _, b := range blocks {
+	for _, block := range blocks {
 		x.WriteString("<block>")
-		x.writeNumber("id", int64(b.ID))
-		x.writeNumber("genstamp", int64(b.GenStamp))
-		x.writeNumber("numBytes", b.Length)
+		x.writeNumber("id", int64(block.ID))
+		x.writeNumber("genstamp", int64(block.GenStamp))
+		x.writeNumber("numBytes", block.Length)
 		x.WriteString("</block>\n")
 	}
 	x.WriteString("</blocks>\n")
 }
 
-func (x imageXML) writeDirectory(in *format.Inode) {
-	x.writeNumber("mtime", in.ModTime)
-	x.writeAttributes(in)
-	x.writeNumber("nsquota", in.NameQuota)
-	x.writeNumber("dsquota", in.SpaceQuota)
-	for _, q := range in.TypeQuotas {
+func (x imageXML) writeDirectory(inode *format.Inode) {
+	x.writeNumber("mtime", inode.ModTime)
+	x.writeAttributes(inode)
+	x.writeNumber("nsquota", inode.NameQuota)
+	x.writeNumber("dsquota", inode.SpaceQuota)
+	for _, quota := range inode.TypeQuotas {
 		x.WriteString("<typeQuota>")
-		x.writeText("type", q.Type.String())
-		x.writeNumber("quota", q.Limit)
+		x.writeText("type", quota.Type.String())
+		x.writeNumber("quota", quota.Limit)
 		x.WriteString("</typeQuota>")
 	}
 }
 
 // writeAttributes writes the permissions, extended attributes and ACL.
-func (x imageXML) writeAttributes(in *format.Inode) {
-	owner, group := cmp.Or(in.Owner, "null"), cmp.Or(in.Group, "null")
-	x.writeText("permission", fmt.Sprintf("%s:%s:%04o", owner, group, uint16(in.Mode)))
-	if in.HasXAttrs {
+func (x imageXML) writeAttributes(inode *format.Inode) {
+	owner, group := cmp.Or(inode.Owner, "null"), cmp.Or(inode.Group, "null")
+	x.writeText("permission", fmt.Sprintf("%s:%s:%04o", owner, group, uint16(inode.Mode)))
+
+	if inode.HasXAttrs {
 		x.WriteString("<xattrs>")
-		for _, a := range in.XAttrs {
+		for _, attr := range inode.XAttrs {
 			x.WriteString("<xattr>")
-			x.writeText("ns", xattrNamespaces[a.Space])
-			x.writeText("name", a.Name)
-			if utf8.Valid(a.Value) {
-				x.writeText("val", string(a.Value))
+			x.writeText("ns", xattrNamespaces[attr.Space])
+			x.writeText("name", attr.Name)
+			if utf8.Valid(attr.Value) {
+				x.writeText("val", string(attr.Value))
 			} else {
-				x.writeText("valHex", hex.EncodeToString(a.Value))
+				x.writeText("valHex", hex.EncodeToString(attr.Value))
 			}
 			x.WriteString("</xattr>")
 		}
 		x.WriteString("</xattrs>")
 	}
-	if len(in.ACL) > 0 {
+
+	if len(inode.ACL) > 0 {
 		x.WriteString("<acls>")
-		for _, entry := range in.ACL {
+		for _, entry := range inode.ACL {
 			x.writeText("acl", entry.String())
 		}
 		x.WriteString("</acls>")
@@ -246,49 +259,51 @@ func (x imageXML) writeAttributes(in *format.Inode) {
 }
 
 func (x imageXML) writeReferences() error {
-	return x.img.ReadReferences(func(r *format.Reference) error {
+	return x.img.ReadReferences(func(ref *format.Reference) error {
 		x.WriteString("<ref>")
-		x.writeNumber("referredId", int64(r.Inode))
-		x.writeText("name", string(r.Name))
-		x.writeNumber("dstSnapshotId", int64(r.DstSnapshot))
-		x.writeNumber("lastSnapshotId", int64(r.LastSnapshot))
+		x.writeNumber("referredId", int64(ref.Inode))
+		x.writeText("name", string(ref.Name))
+		x.writeNumber("dstSnapshotId", int64(ref.DstSnapshot))
+		x.writeNumber("lastSnapshotId", int64(ref.LastSnapshot))
 		x.WriteString("</ref>\n")
 		return checkWriter(x.Writer)
 	})
 }
 
 func (x imageXML) writeSnapshots() error {
-	t, err := x.img.ReadSnapshots()
+	table, err := x.img.ReadSnapshots()
 	if err != nil {
 		return err
 	}
-	x.writeNumber("snapshotCounter", int64(t.NextID))
-	x.writeNumber("numSnapshots", int64(len(t.Snapshots)))
-	if len(t.Snapshottable) > 0 {
+
+	x.writeNumber("snapshotCounter", int64(table.NextID))
+	x.writeNumber("numSnapshots", int64(len(table.Snapshots)))
+	if len(table.Snapshottable) > 0 {
 		x.WriteString("<snapshottableDir>")
-		for _, id := range t.Snapshottable {
+		for _, id := range table.Snapshottable {
 			x.writeNumber("dir", int64(id))
 		}
 		x.WriteString("</snapshottableDir>\n")
 	}
-	for _, s := range t.Snapshots {
+
+	for _, snapshot := range table.Snapshots {
 		x.WriteString("<snapshot>")
-		x.writeNumber("id", int64(s.ID))
+		x.writeNumber("id", int64(snapshot.ID))
 		x.WriteString("<root>")
-		x.writeInode(&s.Root)
+		x.writeInode(&snapshot.Root)
 		x.WriteString("</root></snapshot>")
 	}
 	return nil
 }
 
 func (x imageXML) writeDirEntries() error {
-	return x.img.ReadDirEntries(func(e *format.DirEntry) error {
+	return x.img.ReadDirEntries(func(entry *format.DirEntry) error {
 		x.WriteString("<directory>")
-		x.writeNumber("parent", int64(e.Parent))
-		for _, id := range e.Children {
+		x.writeNumber("parent", int64(entry.Parent))
+		for _, id := range entry.Children {
 			x.writeNumber("child", int64(id))
 		}
-		for _, index := range e.RefChildren {
+		for _, index := range entry.RefChildren {
 			x.writeNumber("refChild", int64(index))
 		}
 		x.WriteString("</directory>\n")
@@ -297,10 +312,10 @@ func (x imageXML) writeDirEntries() error {
 }
 
 func (x imageXML) writeOpenFiles() error {
-	return x.img.ReadOpenFiles(func(f *format.OpenFile) error {
+	return x.img.ReadOpenFiles(func(file *format.OpenFile) error {
 		x.WriteString("<inode>")
-		x.writeNumber("id", int64(f.Inode))
-		x.writeText("path", f.Path)
+		x.writeNumber("id", int64(file.Inode))
+		x.writeText("path", file.Path)
 		x.WriteString("</inode>\n")
 		return checkWriter(x.Writer)
 	})
@@ -312,6 +327,7 @@ func (x imageXML) writeDiffs() error {
 		if list.Type == format.Directory {
 			element, writeDiff = "dirDiffEntry", x.writeDirectoryDiff
 		}
+
 		x.writeTag("<", element)
 		x.writeNumber("inodeId", int64(list.Inode))
 		x.writeNumber("count", int64(len(list.Diffs)))
@@ -323,39 +339,41 @@ func (x imageXML) writeDiffs() error {
 	})
 }
 
-func (x imageXML) writeFileDiff(d *format.Diff) {
+func (x imageXML) writeFileDiff(diff *format.Diff) {
 	x.WriteString("<fileDiff>")
-	x.writeNumber("snapshotId", int64(d.Snapshot))
-	x.writeNumber("size", d.FileSize)
-	x.writeText("name", string(d.Name))
+	x.writeNumber("snapshotId", int64(diff.Snapshot))
+	x.writeNumber("size", diff.FileSize)
+	x.writeText("name", string(diff.Name))
 	x.WriteString("<snapshotCopy>")
-	x.writeFile(cmp.Or(d.Copy, missingFile))
+	x.writeFile(cmp.Or(diff.Copy, missingFile))
 	x.WriteString("</snapshotCopy>\n")
-	x.writeBlocks(d.Blocks)
+	x.writeBlocks(diff.Blocks)
 	x.WriteString("</fileDiff>\n")
 }
 
-func (x imageXML) writeDirectoryDiff(d *format.Diff) {
+func (x imageXML) writeDirectoryDiff(diff *format.Diff) {
 	x.WriteString("<dirDiff>")
-	x.writeNumber("snapshotId", int64(d.Snapshot))
-	x.writeNumber("childrenSize", int64(d.NumChildren))
-	if d.IsSnapshotRoot {
+	x.writeNumber("snapshotId", int64(diff.Snapshot))
+	x.writeNumber("childrenSize", int64(diff.NumChildren))
+	if diff.IsSnapshotRoot {
 		x.WriteString("<isSnapshotRoot/>")
 	}
-	x.writeText("name", string(d.Name))
-	if d.Copy != nil {
+	x.writeText("name", string(diff.Name))
+
+	if diff.Copy != nil {
 		x.WriteString("<snapshotCopy>")
-		x.writeDirectory(d.Copy)
+		x.writeDirectory(diff.Copy)
 		x.WriteString("</snapshotCopy>\n")
 	}
-	x.writeNumber("createdListSize", int64(len(d.Created)))
-	for _, id := range d.Deleted {
+
+	x.writeNumber("createdListSize", int64(len(diff.Created)))
+	for _, id := range diff.Deleted {
 		x.writeNumber("deletedInode", int64(id))
 	}
-	for _, index := range d.DeletedRefs {
+	for _, index := range diff.DeletedRefs {
 		x.writeNumber("deletedInoderef", int64(index))
 	}
-	for _, name := range d.Created {
+	for _, name := range diff.Created {
 		x.WriteString("<created>")
 		x.writeText("name", string(name))
 		x.WriteString("</created>\n")
@@ -364,62 +382,68 @@ func (x imageXML) writeDirectoryDiff(d *format.Diff) {
 }
 
 func (x imageXML) writeSecrets() error {
-	s, err := x.img.ReadSecrets()
+	secrets, err := x.img.ReadSecrets()
 	if err != nil {
 		return err
 	}
-	x.writeNumber("currentId", int64(s.LastKeyID))
-	x.writeNumber("tokenSequenceNumber", int64(s.LastSequence))
-	x.writeNumber("numDelegationKeys", int64(len(s.Keys)))
-	x.writeNumber("numTokens", int64(len(s.Tokens)))
-	for _, k := range s.Keys {
+
+	x.writeNumber("currentId", int64(secrets.LastKeyID))
+	x.writeNumber("tokenSequenceNumber", int64(secrets.LastSequence))
+	x.writeNumber("numDelegationKeys", int64(len(secrets.Keys)))
+	x.writeNumber("numTokens", int64(len(secrets.Tokens)))
+
+	for _, key := range secrets.Keys {
 		x.WriteString("<delegationKey>")
-		x.writeNumber("id", int64(k.ID))
-		x.writeText("key", hex.EncodeToString(k.Secret))
-		x.writeDate("expiry", k.Expiry)
+		x.writeNumber("id", int64(key.ID))
+		x.writeText("key", hex.EncodeToString(key.Secret))
+		x.writeDate("expiry", key.Expiry)
 		x.WriteString("</delegationKey>")
 	}
-	for _, t := range s.Tokens {
+
+	for _, token := range secrets.Tokens {
 		x.WriteString("<token>")
-		x.writeText("owner", t.Owner)
-		x.writeText("renewer", t.Renewer)
-		x.writeText("realUser", t.RealUser)
-		x.writeDate("issueDate", t.Issued)
-		x.writeDate("maxDate", t.MaxDate)
-		x.writeNumber("sequenceNumber", int64(t.Sequence))
-		x.writeNumber("masterKeyId", int64(t.KeyID))
-		x.writeDate("expiryDate", t.Expiry)
+		x.writeText("owner", token.Owner)
+		x.writeText("renewer", token.Renewer)
+		x.writeText("realUser", token.RealUser)
+		x.writeDate("issueDate", token.Issued)
+		x.writeDate("maxDate", token.MaxDate)
+		x.writeNumber("sequenceNumber", int64(token.Sequence))
+		x.writeNumber("masterKeyId", int64(token.KeyID))
+		x.writeDate("expiryDate", token.Expiry)
 		x.WriteString("</token>")
 	}
 	return nil
 }
 
 func (x imageXML) writeCaches() error {
-	c, err := x.img.ReadCaches()
+	caches, err := x.img.ReadCaches()
 	if err != nil {
 		return err
 	}
-	x.writeNumber("nextDirectiveId", c.NextDirectiveID)
-	x.writeNumber("numDirectives", int64(len(c.Directives)))
-	x.writeNumber("numPools", int64(len(c.Pools)))
-	for _, p := range c.Pools {
+
+	x.writeNumber("nextDirectiveId", caches.NextDirectiveID)
+	x.writeNumber("numDirectives", int64(len(caches.Directives)))
+	x.writeNumber("numPools", int64(len(caches.Pools)))
+
+	for _, pool := range caches.Pools {
 		x.WriteString("<pool>")
-		x.writeText("poolName", p.Name)
-		x.writeText("ownerName", *p.Owner)
-		x.writeText("groupName", *p.Group)
-		x.writeNumber("mode", *p.Mode)
-		x.writeNumber("limit", *p.Limit)
-		x.writeNumber("maxRelativeExpiry", *p.MaxRelativeExpiry)
+		x.writeText("poolName", pool.Name)
+		x.writeText("ownerName", *pool.Owner)
+		x.writeText("groupName", *pool.Group)
+		x.writeNumber("mode", *pool.Mode)
+		x.writeNumber("limit", *pool.Limit)
+		x.writeNumber("maxRelativeExpiry", *pool.MaxRelativeExpiry)
 		x.WriteString("</pool>\n")
 	}
-	for _, d := range c.Directives {
+
+	for _, directive := range caches.Directives {
 		x.WriteString("<directive>")
-		x.writeNumber("id", d.ID)
-		x.writeText("path", *d.Path)
-		x.writeNumber("replication", *d.Replication)
-		x.writeText("pool", *d.Pool)
+		x.writeNumber("id", directive.ID)
+		x.writeText("path", *directive.Path)
+		x.writeNumber("replication", *directive.Replication)
+		x.writeText("pool", *directive.Pool)
 		x.WriteString("<expiration>")
-		x.writeNumber("millis", *d.Expiry)
+		x.writeNumber("millis", *directive.Expiry)
 		x.WriteString("</expiration>\n</directive>\n")
 	}
 	return nil

@@ -34,39 +34,41 @@ type childLister func(add func(parent int32, children []dfs.InodeID)) error
 // buildParentTable calls list twice: to size the buckets, and to fill them.
 func buildParentTable(sizeHint int64, list childLister) (*parentTable, error) {
 	buckets := 1 << bits.Len64(uint64(sizeHint/4))
-	t := &parentTable{mask: dfs.InodeID(buckets - 1), starts: make([]uint32, buckets+1)}
+	table := &parentTable{mask: dfs.InodeID(buckets - 1), starts: make([]uint32, buckets+1)}
+
 	err := list(func(_ int32, children []dfs.InodeID) {
 		for _, id := range children {
-			t.starts[id&t.mask]++
+			table.starts[id&table.mask]++
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
 	for i := range buckets {
-		t.starts[i+1] += t.starts[i]
+		table.starts[i+1] += table.starts[i]
 	}
 
 	// starts now holds the end of each bucket. Filling the buckets backward corrects that.
-	t.entries = make([]parentEntry, t.starts[buckets])
+	table.entries = make([]parentEntry, table.starts[buckets])
 	err = list(func(parent int32, children []dfs.InodeID) {
 		for _, id := range children {
-			if start := &t.starts[id&t.mask]; *start > 0 {
+			if start := &table.starts[id&table.mask]; *start > 0 {
 				*start--
-				t.entries[*start] = parentEntry{uint32(id >> 32), uint32(id), parent}
+				table.entries[*start] = parentEntry{uint32(id >> 32), uint32(id), parent}
 			}
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	if !slices.IsSorted(t.starts) {
+	if !slices.IsSorted(table.starts) {
 		return nil, errors.New("the image changed while it was read")
 	}
+
 	for i := range dfs.InodeID(buckets) {
-		slices.SortFunc(t.bucket(i), func(a, b parentEntry) int { return cmp.Compare(a.id(), b.id()) })
+		slices.SortFunc(table.bucket(i), func(a, b parentEntry) int { return cmp.Compare(a.id(), b.id()) })
 	}
-	return t, nil
+	return table, nil
 }
 
 func (t *parentTable) bucket(id dfs.InodeID) []parentEntry {

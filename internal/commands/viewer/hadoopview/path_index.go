@@ -30,10 +30,10 @@ type directory struct {
 }
 
 func buildPathIndex(ctx context.Context, img Image) (*pathIndex, error) {
-	p := new(pathIndex)
+	index := new(pathIndex)
 	names := map[dfs.InodeID]string{}
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return p.readParents(ctx, img) })
+	group.Go(func() error { return index.readParents(ctx, img) })
 	group.Go(func() error {
 		return img.ReadDirectories(func(in *format.Inode) error {
 			names[in.ID] = string(in.Name)
@@ -43,10 +43,11 @@ func buildPathIndex(ctx context.Context, img Image) (*pathIndex, error) {
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	for i := range p.dirs {
-		p.linkAncestors(int32(i), names)
+
+	for i := range index.dirs {
+		index.linkAncestors(int32(i), names)
 	}
-	return p, nil
+	return index, nil
 }
 
 func (p *pathIndex) readParents(ctx context.Context, img Image) error {
@@ -58,22 +59,24 @@ func (p *pathIndex) readParents(ctx context.Context, img Image) error {
 	if err != nil {
 		return err
 	}
+
 	listChildren := func(add func(int32, []dfs.InodeID)) error {
 		p.dirs = p.dirs[:0]
 		limit := min(max(img.Describe().NumInodes, img.Describe().Size), math.MaxInt32)
-		return img.ReadDirEntries(func(e *format.DirEntry) error {
-			for _, ref := range e.RefChildren {
+		return img.ReadDirEntries(func(entry *format.DirEntry) error {
+			for _, ref := range entry.RefChildren {
 				if int64(ref) >= int64(len(referred)) {
-					return fmt.Errorf("directory %d lists the unknown reference %d", e.Parent, ref)
+					return fmt.Errorf("directory %d lists the unknown reference %d", entry.Parent, ref)
 				}
-				e.Children = append(e.Children, referred[ref])
+				entry.Children = append(entry.Children, referred[ref])
 			}
-			limit -= int64(len(e.Children))
+
+			limit -= int64(len(entry.Children))
 			if limit < 0 {
 				return errors.New("the directories have more children than there are inodes")
 			}
-			add(int32(len(p.dirs)), e.Children)
-			p.dirs = append(p.dirs, directory{id: e.Parent})
+			add(int32(len(p.dirs)), entry.Children)
+			p.dirs = append(p.dirs, directory{id: entry.Parent})
 			return ctx.Err()
 		})
 	}
@@ -92,32 +95,36 @@ func (p *pathIndex) readParents(ctx context.Context, img Image) error {
 func (p *pathIndex) linkAncestors(i int32, names map[dfs.InodeID]string) {
 	p.ancestors = p.ancestors[:0]
 	for !p.dirs[i].visited {
-		d := &p.dirs[i]
-		d.visited = true
-		d.reachable = d.id == format.RootID
-		name, exists := names[d.id]
-		parent, hasParent := p.parents.findParent(d.id)
-		if d.reachable || !exists || !hasParent {
+		dir := &p.dirs[i]
+		dir.visited = true
+		dir.reachable = dir.id == format.RootID
+
+		name, exists := names[dir.id]
+		parent, hasParent := p.parents.findParent(dir.id)
+		if dir.reachable || !exists || !hasParent {
 			break
 		}
-		d.name, d.parent = name, parent
+		dir.name, dir.parent = name, parent
 		p.ancestors = append(p.ancestors, i)
 		i = parent
 	}
+
+	// The walk stopped at dirs[i], which decides whether the directories below it are reachable.
 	for _, descendant := range p.ancestors {
 		p.dirs[descendant].reachable = p.dirs[i].reachable
 	}
 }
 
 // appendPath appends the path of an inode, and reports whether it has one in the current tree.
-func (p *pathIndex) appendPath(b []byte, in *format.Inode) ([]byte, bool) {
-	if in.ID == format.RootID {
+func (p *pathIndex) appendPath(b []byte, inode *format.Inode) ([]byte, bool) {
+	if inode.ID == format.RootID {
 		return append(b, '/'), true
 	}
-	i, ok := p.parents.findParent(in.ID)
+	i, ok := p.parents.findParent(inode.ID)
 	if !ok || !p.dirs[i].reachable {
 		return b, false
 	}
+
 	p.ancestors = p.ancestors[:0]
 	for ; p.dirs[i].id != format.RootID; i = p.dirs[i].parent {
 		p.ancestors = append(p.ancestors, i)
@@ -125,5 +132,5 @@ func (p *pathIndex) appendPath(b []byte, in *format.Inode) ([]byte, bool) {
 	for _, i := range slices.Backward(p.ancestors) {
 		b = append(append(b, '/'), p.dirs[i].name...)
 	}
-	return append(append(b, '/'), in.Name...), true
+	return append(append(b, '/'), inode.Name...), true
 }
