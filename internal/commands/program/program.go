@@ -225,13 +225,14 @@ func (a *App) NewFlagSet(command, helpText string, operands ...string) *pflag.Fl
 func normalizeHadoopStyleFlags(flags *pflag.FlagSet, args []string) []string {
 	out := slices.Clone(args)
 	for i, arg := range out {
-		name, value, hasValue := strings.Cut(strings.ToLower(strings.TrimLeft(arg, "-")), "=")
+		name, value, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+		name = strings.ToLower(name)
 		if !strings.HasPrefix(arg, "-") || len(name) < 2 || flags.Lookup(name) == nil {
 			continue
 		}
 		out[i] = "--" + name
 		if hasValue {
-			out[i] += arg[len(arg)-len(value)-1:]
+			out[i] += "=" + value
 		}
 	}
 	return out

@@ -62,6 +62,15 @@ func TestHadoopStyleFlagsAreAccepted(t *testing.T) {
 	}
 }
 
+// Lower-casing changes the length of these values, because U+0130 becomes a plain i.
+func TestFlagValuesAreKeptByteForByte(t *testing.T) {
+	for _, value := range []string{"İstanbul", "İİ=x"} {
+		code, stdout, stderr := runApp(t, Requirements{}, "format", "-clusterId="+value)
+		require.Equal(t, ExitOK, code, stderr)
+		require.Equal(t, value, stdout)
+	}
+}
+
 func TestUsageErrorsGoToStderr(t *testing.T) {
 	for line, want := range map[string]string{
 		"":                             "Usage: namenode",
