@@ -77,20 +77,26 @@ func (r *Report) listRecommendations() []string {
 
 // chooseVerdict returns the paragraph that decides between hardware and software redundancy.
 func chooseVerdict(c *fleet.Comparison) string {
-	software, alone, combined := c.FindBaseline(), c.LookUp(result.RAIDNode), c.LookUp(result.RAIDReplicas)
+	software := c.FindBaseline()
+	alone := c.LookUp(result.RAIDNode)
+	combined := c.LookUp(result.RAIDReplicas)
 	across := c.LookUp(result.RAIDCluster)
+	canLoseData := func(e fleet.SchemeEstimate) bool { return e.LossProbability > 0 }
+
 	switch {
 	case software == nil && alone != nil && c.Cluster.Nodes == 1:
 		return oneMachineVerdict
 	case software != nil && c.Cluster.DisksPerNode < fleet.MinArrayDisks:
-		return fmt.Sprintf("Use software redundancy. RAID-5 inside a node needs at least %d disks.", fleet.MinArrayDisks)
+		return fmt.Sprintf("Use software redundancy. RAID-5 inside a node needs at least %d disks.",
+			fleet.MinArrayDisks)
 	case software == nil || alone == nil && combined == nil:
 		return "There is no verdict, because it needs results for both a hardware-style and a software scheme."
-	case !slices.ContainsFunc(c.Schemes, func(e fleet.SchemeEstimate) bool { return e.LossProbability > 0 }):
+	case !slices.ContainsFunc(c.Schemes, canLoseData):
 		return "Nothing fails at these rates, so no scheme loses data. Choose by cost."
 	case isSmallRack(c.Cluster):
 		return oneRackVerdict
-	case c.Cluster == fleet.DefaultCluster() && alone != nil && combined != nil && c.LookUp(result.RS63) != nil &&
+	case c.Cluster == fleet.DefaultCluster() &&
+		alone != nil && combined != nil && c.LookUp(result.RS63) != nil &&
 		across != nil && across.Layout.Data == c.Cluster.DisksPerNode-1:
 		return defaultVerdict
 	}
@@ -112,6 +118,7 @@ func FormatVerdict(c *fleet.Comparison) string {
 	if verdict != ratiosIntroduction {
 		return text
 	}
+
 	for _, row := range newEqualCostTable(c).Rows {
 		text += fmt.Sprintf("  %s / %s\n", row[0], row[1])
 		if row[2] != emptyCell {
@@ -122,13 +129,13 @@ func FormatVerdict(c *fleet.Comparison) string {
 	return text
 }
 
-// nameWinner says which of two schemes loses less over the whole plausible range of the rates. x
-// divides the loss of a by that of b.
-func nameWinner(a, b result.Scheme, x fleet.Contrast) string {
+// nameWinner says which of two schemes loses less over the whole plausible range of the rates.
+// contrast divides the loss of a by that of b.
+func nameWinner(a, b result.Scheme, contrast fleet.Contrast) string {
 	winners := map[fleet.Order]string{fleet.Lower: a.Title(), fleet.Higher: b.Title()}
-	byRisk, byLoss := winners[x.Risk.Order], winners[x.Loss.Order]
+	byRisk, byLoss := winners[contrast.Risk.Order], winners[contrast.Loss.Order]
 	switch {
-	case x.Order() == fleet.Similar:
+	case contrast.Order() == fleet.Similar:
 		return "neither; they are about as safe"
 	case byRisk == "" && byLoss == "":
 		return "neither; it depends on the failure rates"
@@ -156,13 +163,13 @@ func FormatRecommendations(c *fleet.Comparison) (all []string) {
 		fleet.OneMachine:  "On a single machine, use %s and keep backups.",
 	}
 
-	for _, a := range c.Recommend() {
-		format := formats[a.UseCase]
-		if a.UseCase == fleet.BulkData && losesToArrays(c, a.Scheme) {
+	for _, advice := range c.Recommend() {
+		format := formats[advice.UseCase]
+		if advice.UseCase == fleet.BulkData && losesToArrays(c, advice.Scheme) {
 			format = "For " + files + ", " + result.RAIDReplicas.Title() +
 				" has the lower risk at the assumed failure rates. Use %s only to save space."
 		}
-		all = append(all, fmt.Sprintf(format, a.Scheme.Title()))
+		all = append(all, fmt.Sprintf(format, advice.Scheme.Title()))
 	}
 	return all
 }
@@ -178,14 +185,14 @@ func losesToArrays(c *fleet.Comparison, s result.Scheme) bool {
 		return false
 	}
 
-	x := c.CompareLoss(arrays.Scheme, s)
-	return x.Risk.Order == fleet.Lower && x.Loss.Order != fleet.Higher
+	contrast := c.CompareLoss(arrays.Scheme, s)
+	return contrast.Risk.Order == fleet.Lower && contrast.Loss.Order != fleet.Higher
 }
 
 // nameDecidingAssumptions lists the assumptions on which the order of either measure depends.
-func nameDecidingAssumptions(x fleet.Contrast) string {
-	names := slices.Clone(x.Risk.DependsOn)
-	for _, name := range x.Loss.DependsOn {
+func nameDecidingAssumptions(contrast fleet.Contrast) string {
+	names := slices.Clone(contrast.Risk.DependsOn)
+	for _, name := range contrast.Loss.DependsOn {
 		if !slices.Contains(names, name) {
 			names = append(names, name)
 		}
@@ -194,8 +201,9 @@ func nameDecidingAssumptions(x fleet.Contrast) string {
 }
 
 // formatRatioWithRange formats a ratio at the assumed failure rates, followed by its extremes.
-func formatRatioWithRange(x fleet.Ratio) string {
-	return fmt.Sprintf("%s (%s to %s)", formatFactor(x.Assumed), formatFactor(x.Low), formatFactor(x.High))
+func formatRatioWithRange(ratio fleet.Ratio) string {
+	return fmt.Sprintf("%s (%s to %s)",
+		formatFactor(ratio.Assumed), formatFactor(ratio.Low), formatFactor(ratio.High))
 }
 
 // formatFactor formats a ratio of two modeled results with two significant digits.
@@ -210,18 +218,21 @@ func formatFactor(x float64) string {
 // DescribeSectorRisk returns a sentence that says which of the large risks come mostly from
 // unreadable sectors, or "" if none does.
 func DescribeSectorRisk(c *fleet.Comparison) string {
-	sectors := slices.IndexFunc(fleet.Assumptions(), func(a fleet.Assumption) bool { return a.Name == fleet.UnreadableSectors })
+	sectors := slices.IndexFunc(fleet.Assumptions(), func(a fleet.Assumption) bool {
+		return a.Name == fleet.UnreadableSectors
+	})
 	var names []string
 	isAll := true
-	for _, e := range c.Schemes {
+	for _, estimate := range c.Schemes {
 		switch {
-		case e.Scheme == result.None || e.LossProbability <= 0.01:
-		case e.LossProbabilityWithout[sectors] < e.LossProbability/2:
-			names = append(names, e.Scheme.Title())
+		case estimate.Scheme == result.None || estimate.LossProbability <= 0.01:
+		case estimate.LossProbabilityWithout[sectors] < estimate.LossProbability/2:
+			names = append(names, estimate.Scheme.Title())
 		default:
 			isAll = false
 		}
 	}
+
 	switch {
 	case names == nil:
 		return ""
