@@ -29,13 +29,15 @@ func (l Layout) NodesPerStripe() int { return l.Data + l.Spare }
 
 // GuaranteedFaultTolerance returns the failures that scheme always survives with this setup.
 func (s *Setup) GuaranteedFaultTolerance(scheme Scheme) Guarantee {
-	l := scheme.Layout(s.Parity)
+	layout := scheme.Layout(s.Parity)
 	// A RAID array fails with ArraySpare+1 failed disks, and data is lost with Spare+1 lost blocks.
-	g := Guarantee{Disks: (l.ArraySpare+1)*(l.Spare+1) - 1, Nodes: l.Spare}
-	if l.Spare > 0 && s.Racks*l.Spare >= l.NodesPerStripe() { // with fewer racks, losing one rack could lose data
-		g.Racks = 1
+	guarantee := Guarantee{Disks: (layout.ArraySpare+1)*(layout.Spare+1) - 1, Nodes: layout.Spare}
+
+	// With fewer racks, losing one rack could lose data.
+	if layout.Spare > 0 && s.Racks*layout.Spare >= layout.NodesPerStripe() {
+		guarantee.Racks = 1
 	}
-	return g
+	return guarantee
 }
 
 // Survives reports whether fault f loses no data, no matter which disks or nodes it affects.
@@ -59,51 +61,62 @@ func (g Guarantee) Survives(f Fault) bool {
 
 // String returns a description such as "any 2 disks or nodes; any 1 rack", or "nothing".
 func (g Guarantee) String() string {
-	what := map[int][]string{}
-	var counts []int
-	for _, x := range []struct {
-		n         int
-		one, many string
-	}{{g.Disks, "disk", "disks"}, {g.Nodes, "node", "nodes"}, {g.Racks, "rack", "racks"}} {
-		if x.n > 0 && what[x.n] == nil {
-			counts = append(counts, x.n)
-		}
-		if x.n > 1 {
-			x.one = x.many
-		}
-		what[x.n] = append(what[x.n], x.one)
+	components := []struct {
+		count            int
+		singular, plural string
+	}{
+		{g.Disks, "disk", "disks"},
+		{g.Nodes, "node", "nodes"},
+		{g.Racks, "rack", "racks"},
 	}
-	var all []string
-	for _, n := range counts {
-		names := strings.Join(what[n], ", ")
+
+	// Components with the same count share a phrase.
+	nounsByCount := map[int][]string{}
+	var counts []int
+	for _, component := range components {
+		if component.count > 0 && nounsByCount[component.count] == nil {
+			counts = append(counts, component.count)
+		}
+		noun := component.singular
+		if component.count > 1 {
+			noun = component.plural
+		}
+		nounsByCount[component.count] = append(nounsByCount[component.count], noun)
+	}
+
+	var phrases []string
+	for _, count := range counts {
+		names := strings.Join(nounsByCount[count], ", ")
 		if i := strings.LastIndex(names, ", "); i >= 0 {
 			names = names[:i] + " or " + names[i+2:]
 		}
-		all = append(all, fmt.Sprintf("any %d %s", n, names))
+		phrases = append(phrases, fmt.Sprintf("any %d %s", count, names))
 	}
-	if all == nil {
+	if phrases == nil {
 		return "nothing"
 	}
-	return strings.Join(all, "; ")
+	return strings.Join(phrases, "; ")
 }
 
 // FaultToleranceViolations returns a message for each injected fault that caused corrupt reads,
 // lost data despite the scheme's guarantee, or lost a different amount than predicted.
 func (r *Run) FaultToleranceViolations() (all []string) {
-	for n, round := range r.Rounds {
-		for _, s := range round.Schemes {
-			for _, f := range s.Faults {
-				text := fmt.Sprintf("%s, %s, round %d: ", s.Title, f.Title, n+1)
-				switch lost := f.Survived.LostBytes; {
-				case f.Untested != "" || f.Survived.Bytes == 0: // the data was not read back
-				case lost > 0 && s.Guaranteed.Survives(f.Fault):
-					all = append(all, fmt.Sprintf("%s%d bytes were lost, though the scheme survives this", text, lost))
-				case f.Fault.LosesComponents() && lost != f.PredictedBytes:
+	for i, round := range r.Rounds {
+		for _, scheme := range round.Schemes {
+			for _, fault := range scheme.Faults {
+				prefix := fmt.Sprintf("%s, %s, round %d: ", scheme.Title, fault.Title, i+1)
+				switch lost := fault.Survived.LostBytes; {
+				case fault.Untested != "" || fault.Survived.Bytes == 0: // the data was not read back
+				case lost > 0 && scheme.Guaranteed.Survives(fault.Fault):
+					all = append(all, fmt.Sprintf("%s%d bytes were lost, though the scheme survives this",
+						prefix, lost))
+				case fault.Fault.LosesComponents() && lost != fault.PredictedBytes:
 					all = append(all, fmt.Sprintf("%s%d bytes were lost, but the block placement predicts %d",
-						text, lost, f.PredictedBytes))
+						prefix, lost, fault.PredictedBytes))
 				}
-				if wrong := f.Survived.WrongBytes; wrong > 0 {
-					all = append(all, fmt.Sprintf("%s%d bytes were read incorrectly", text, wrong))
+
+				if wrong := fault.Survived.WrongBytes; wrong > 0 {
+					all = append(all, fmt.Sprintf("%s%d bytes were read incorrectly", prefix, wrong))
 				}
 			}
 		}

@@ -13,11 +13,16 @@ type ProcessGroupKind string
 // The textbook kinds of process groups. In a flat group every node does the whole job. In a
 // hierarchical group a coordinator assigns the work.
 const (
-	FlatFirst    ProcessGroupKind = "flat-first"           // all nodes do the whole job; the client takes the first result
-	FlatMajority ProcessGroupKind = "flat-majority"        // all nodes do the whole job; the client takes the majority result
-	Hierarchical ProcessGroupKind = "hierarchical"         // one coordinator assigns the work to the other nodes
-	Elected      ProcessGroupKind = "hierarchical-elected" // the workers elect a new coordinator if it fails
-	Hybrid       ProcessGroupKind = "hybrid"               // coordinator with speculative execution, as in MapReduce
+	// FlatFirst has all nodes do the whole job. The client takes the first result.
+	FlatFirst ProcessGroupKind = "flat-first"
+	// FlatMajority has all nodes do the whole job. The client takes the majority result.
+	FlatMajority ProcessGroupKind = "flat-majority"
+	// Hierarchical has one coordinator assign the work to the other nodes.
+	Hierarchical ProcessGroupKind = "hierarchical"
+	// Elected is like Hierarchical, but the workers elect a new coordinator if the old one fails.
+	Elected ProcessGroupKind = "hierarchical-elected"
+	// Hybrid has a coordinator with speculative execution, as in MapReduce.
+	Hybrid ProcessGroupKind = "hybrid"
 )
 
 // ProcessGroupKinds returns all kinds of process groups in report order.
@@ -92,10 +97,10 @@ type Tasks struct {
 	Interrupted bool `json:"interrupted,omitempty"`
 }
 
-// FindJobResult returns the result of process group g under fault m, or nil if it was not run.
-func (t *Tasks) FindJobResult(g ProcessGroupKind, m TaskFault) *Job {
+// FindJobResult returns the result of a process group under a fault, or nil if it was not run.
+func (t *Tasks) FindJobResult(group ProcessGroupKind, fault TaskFault) *Job {
 	for i := range t.Jobs {
-		if t.Jobs[i].Group == g && t.Jobs[i].Fault == m {
+		if t.Jobs[i].Group == group && t.Jobs[i].Fault == fault {
 			return &t.Jobs[i]
 		}
 	}
@@ -165,25 +170,27 @@ func (j *Job) MarkRedundantAttempts() {
 	slices.SortFunc(j.Attempts, func(a, b Attempt) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.From, b.From))
 	})
-	done := map[int]float64{} // time at which each block's first correct result arrived
+
+	firstResultAt := map[int]float64{} // time at which each block's first correct result arrived
 	for i := range j.Attempts {
-		a := &j.Attempts[i]
-		if a.Outcome != Used {
+		attempt := &j.Attempts[i]
+		if attempt.Outcome != Used {
 			continue
 		}
-		at, seen := done[a.Block]
+		at, seen := firstResultAt[attempt.Block]
 		if seen {
-			a.Outcome = Redundant
-			at = min(at, a.To)
+			attempt.Outcome = Redundant
+			at = min(at, attempt.To)
 		} else {
-			at = a.To
+			at = attempt.To
 		}
-		done[a.Block] = at
+		firstResultAt[attempt.Block] = at
 	}
+
 	for i := range j.Attempts {
-		a := &j.Attempts[i]
-		if at, ok := done[a.Block]; ok && a.Outcome == Aborted && at < a.To {
-			a.Outcome = Redundant // canceled after another attempt finished
+		attempt := &j.Attempts[i]
+		if at, ok := firstResultAt[attempt.Block]; ok && attempt.Outcome == Aborted && at < attempt.To {
+			attempt.Outcome = Redundant // canceled after another attempt finished
 		}
 	}
 }

@@ -128,10 +128,10 @@ type SchemeResult struct {
 	Synced SyncedWrites `json:"synced,omitzero"`
 
 	Space  Space         `json:"space"`
-	Write  Workload      `json:"write,omitzero"` // writes on the healthy cluster, including parity encoding costs
+	Write  Workload      `json:"write,omitzero"` // writes on the healthy cluster, including parity encoding
 	Read   Workload      `json:"read,omitzero"`  // read workload on the healthy cluster
 	Small  SmallFileCost `json:"small,omitzero"` // cost of storing files of SmallBytes each
-	Logs   SmallFileCost `json:"logs,omitzero"`  // cost of log files, each built from LogPieces small appends
+	Logs   SmallFileCost `json:"logs,omitzero"`  // cost of log files, each of LogPieces small appends
 	Array  *Array        `json:"array,omitempty"`
 	Faults []FaultResult `json:"faults"`
 	CPU    float64       `json:"cpu"` // peak CPU utilization of the host; near 1 means CPU-bound
@@ -140,7 +140,7 @@ type SchemeResult struct {
 }
 
 // DegradingFault returns the fault during which the scheme's degraded reads are compared: the loss
-// of a node, or of a disk if it does not survive that.
+// of a node, or of a disk if the scheme does not survive the loss of a node.
 func (s Scheme) DegradingFault() Fault {
 	if s == None || s == RAIDNode {
 		return Disk

@@ -21,8 +21,8 @@ func SummarizeRounds(rounds []Round) []SchemeResult {
 func resultsForScheme(rounds []Round, s Scheme) (all []*SchemeResult) {
 	for i := range rounds {
 		for j := range rounds[i].Schemes {
-			if x := &rounds[i].Schemes[j]; x.Scheme == s {
-				all = append(all, x)
+			if measured := &rounds[i].Schemes[j]; measured.Scheme == s {
+				all = append(all, measured)
 			}
 		}
 	}
@@ -30,64 +30,78 @@ func resultsForScheme(rounds []Round, s Scheme) (all []*SchemeResult) {
 }
 
 func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
-	r := SchemeResult{Scheme: rounds[0].Scheme, Title: rounds[0].Title, Guaranteed: rounds[0].Guaranteed, Repeats: len(rounds)}
+	summary := SchemeResult{
+		Scheme:     rounds[0].Scheme,
+		Title:      rounds[0].Title,
+		Guaranteed: rounds[0].Guaranteed,
+		Repeats:    len(rounds),
+	}
+
+	// Collect each measurement from the rounds that made it.
 	var errs []string
 	var spaces []Space
 	var mixed []float64
 	var synced []SyncedWrites
 	var small, logs []SmallFileCost
-	for _, s := range rounds {
-		r.Seconds += s.Seconds
-		r.CPU = max(r.CPU, s.CPU)
-		if s.Err != "" && !slices.Contains(errs, s.Err) {
-			errs = append(errs, s.Err)
+	for _, round := range rounds {
+		summary.Seconds += round.Seconds
+		summary.CPU = max(summary.CPU, round.CPU)
+		if round.Err != "" && !slices.Contains(errs, round.Err) {
+			errs = append(errs, round.Err)
 		}
-		if s.Space.StoredBytes > 0 {
-			spaces = append(spaces, s.Space)
+
+		if round.Space.StoredBytes > 0 {
+			spaces = append(spaces, round.Space)
 		}
-		if s.MixedOverhead > 0 {
-			mixed = append(mixed, s.MixedOverhead)
+		if round.MixedOverhead > 0 {
+			mixed = append(mixed, round.MixedOverhead)
 		}
-		if s.Synced.Seconds > 0 {
-			synced = append(synced, s.Synced)
+		if round.Synced.Seconds > 0 {
+			synced = append(synced, round.Synced)
 		}
-		if s.Logs.Ratio > 0 {
-			small, logs = append(small, s.Small), append(logs, s.Logs)
+		if round.Logs.Ratio > 0 {
+			small = append(small, round.Small)
+			logs = append(logs, round.Logs)
 		}
-		for _, f := range s.Faults {
-			if r.ResultForFault(f.Fault) == nil {
-				r.Faults = append(r.Faults, medianOfFaultRounds(f.Fault, rounds))
+
+		for _, f := range round.Faults {
+			if summary.ResultForFault(f.Fault) == nil {
+				summary.Faults = append(summary.Faults, medianOfFaultRounds(f.Fault, rounds))
 			}
 		}
 	}
-	r.Err = strings.Join(errs, "; ")
-	r.ExpectedLoss = ExpectedLoss{
+
+	summary.Err = strings.Join(errs, "; ")
+	summary.ExpectedLoss = ExpectedLoss{
 		Disks: meanLoss(rounds, func(l ExpectedLoss) []float64 { return l.Disks }),
 		Nodes: meanLoss(rounds, func(l ExpectedLoss) []float64 { return l.Nodes }),
 		Racks: meanLoss(rounds, func(l ExpectedLoss) []float64 { return l.Racks }),
 	}
-	r.Rebuild = medianOfRepairRounds(rounds, func(s *SchemeResult) Repair { return s.Rebuild })
-	r.Space = medianOfEachField(spaces)
-	r.MixedOverhead = Median(mixed)
+	summary.Rebuild = medianOfRepairRounds(rounds, func(s *SchemeResult) Repair { return s.Rebuild })
+	summary.Space = medianOfEachField(spaces)
+	summary.MixedOverhead = Median(mixed)
+
 	synced = dropOverloadedSamples(synced, func(s SyncedWrites) bool { return s.Strain.Busy })
-	r.Synced = medianOfEachField(synced)
-	r.Synced.Strain.Busy = len(synced) > 0 && synced[0].Strain.Busy
-	r.Small = medianOfEachField(small)
-	r.Logs = medianOfEachField(logs)
-	r.Write = medianOfWorkloadRounds(rounds, func(s *SchemeResult) *Workload { return &s.Write })
-	r.Read = medianOfWorkloadRounds(rounds, func(s *SchemeResult) *Workload { return &s.Read })
+	summary.Synced = medianOfEachField(synced)
+	summary.Synced.Strain.Busy = len(synced) > 0 && synced[0].Strain.Busy
+
+	summary.Small = medianOfEachField(small)
+	summary.Logs = medianOfEachField(logs)
+	summary.Write = medianOfWorkloadRounds(rounds, func(s *SchemeResult) *Workload { return &s.Write })
+	summary.Read = medianOfWorkloadRounds(rounds, func(s *SchemeResult) *Workload { return &s.Read })
+
 	var arrays []Array
-	for _, s := range rounds {
-		if s.Array != nil {
-			arrays = append(arrays, *s.Array)
+	for _, round := range rounds {
+		if round.Array != nil {
+			arrays = append(arrays, *round.Array)
 		}
 	}
 	if len(arrays) > 0 {
-		a := medianOfEachField(dropOverloadedSamples(arrays, func(a Array) bool { return a.Strain.Busy }))
-		a.Strain.Busy = !slices.ContainsFunc(arrays, func(a Array) bool { return !a.Strain.Busy })
-		r.Array = &a
+		median := medianOfEachField(dropOverloadedSamples(arrays, func(a Array) bool { return a.Strain.Busy }))
+		median.Strain.Busy = !slices.ContainsFunc(arrays, func(a Array) bool { return !a.Strain.Busy })
+		summary.Array = &median
 	}
-	return r
+	return summary
 }
 
 // meanLoss averages the ExpectedLoss field that get selects over the benchmark rounds. It uses the
@@ -95,11 +109,12 @@ func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
 func meanLoss(roundResults []*SchemeResult, get func(ExpectedLoss) []float64) []float64 {
 	var mean []float64
 	rounds := 0.0
-	for _, s := range roundResults {
-		shares := get(s.ExpectedLoss)
+	for _, round := range roundResults {
+		shares := get(round.ExpectedLoss)
 		if len(shares) == 0 {
 			continue
 		}
+
 		if mean == nil {
 			mean = make([]float64, len(shares))
 		}
@@ -114,89 +129,104 @@ func meanLoss(roundResults []*SchemeResult, get func(ExpectedLoss) []float64) []
 // medianOfFaultRounds returns a fault's median results over the benchmark rounds in which it hit
 // data.
 func medianOfFaultRounds(name Fault, rounds []*SchemeResult) FaultResult {
-	var tested, hit []*SchemeResult
-	for _, s := range rounds {
-		if f := s.ResultForFault(name); f != nil {
-			hit = append(hit, s)
-			if f.Untested == "" {
-				tested = append(tested, s)
+	var tested, injected []*SchemeResult
+	for _, round := range rounds {
+		if fault := round.ResultForFault(name); fault != nil {
+			injected = append(injected, round)
+			if fault.Untested == "" {
+				tested = append(tested, round)
 			}
 		}
 	}
-	r := FaultResult{Fault: name, Title: name.Title()}
+
+	summary := FaultResult{Fault: name, Title: name.Title()}
 	if len(tested) == 0 {
-		r.Untested = hit[0].ResultForFault(name).Untested
-		tested = hit
+		summary.Untested = injected[0].ResultForFault(name).Untested
+		tested = injected
 	}
+
 	var survived []ReadBack
 	var atRisk, predicted []float64
-	for _, s := range tested {
-		f := s.ResultForFault(name)
-		if f.Note != "" && !strings.Contains(r.Note, f.Note) {
-			r.Note = strings.TrimPrefix(r.Note+"; "+f.Note, "; ")
+	for _, round := range tested {
+		fault := round.ResultForFault(name)
+		if fault.Note != "" && !strings.Contains(summary.Note, fault.Note) {
+			summary.Note = strings.TrimPrefix(summary.Note+"; "+fault.Note, "; ")
 		}
-		r.Victims = append(r.Victims, f.Victims...)
-		atRisk = append(atRisk, float64(f.AtRisk))
-		predicted = append(predicted, float64(f.PredictedBytes))
-		survived = append(survived, f.Survived)
+		summary.Victims = append(summary.Victims, fault.Victims...)
+		atRisk = append(atRisk, float64(fault.AtRisk))
+		predicted = append(predicted, float64(fault.PredictedBytes))
+		survived = append(survived, fault.Survived)
 	}
-	r.AtRisk = int64(Median(atRisk))
-	r.PredictedBytes = int64(Median(predicted))
-	r.Survived = medianOfEachField(survived)
-	for _, s := range survived { // keep corrupt reads from any round, which a median would hide
-		r.Survived.WrongBytes = max(r.Survived.WrongBytes, s.WrongBytes)
+
+	summary.AtRisk = int64(Median(atRisk))
+	summary.PredictedBytes = int64(Median(predicted))
+	summary.Survived = medianOfEachField(survived)
+
+	// Keep corrupt reads from any round, which a median would hide.
+	for _, readBack := range survived {
+		summary.Survived.WrongBytes = max(summary.Survived.WrongBytes, readBack.WrongBytes)
 	}
-	load := func(get func(*FaultResult) *Workload) Workload {
-		return medianOfWorkloadRounds(tested, func(s *SchemeResult) *Workload { return get(s.ResultForFault(name)) })
+
+	medianWorkload := func(get func(*FaultResult) *Workload) Workload {
+		return medianOfWorkloadRounds(tested, func(s *SchemeResult) *Workload {
+			return get(s.ResultForFault(name))
+		})
 	}
-	r.Read = load(func(f *FaultResult) *Workload { return &f.Read })
-	r.Write = load(func(f *FaultResult) *Workload { return &f.Write })
-	r.Rebuilding = load(func(f *FaultResult) *Workload { return &f.Rebuilding })
-	r.Hedged = load(func(f *FaultResult) *Workload { return &f.Hedged })
-	r.Repair = medianOfRepairRounds(tested, func(s *SchemeResult) Repair { return s.ResultForFault(name).Repair })
-	return r
+	summary.Read = medianWorkload(func(f *FaultResult) *Workload { return &f.Read })
+	summary.Write = medianWorkload(func(f *FaultResult) *Workload { return &f.Write })
+	summary.Rebuilding = medianWorkload(func(f *FaultResult) *Workload { return &f.Rebuilding })
+	summary.Hedged = medianWorkload(func(f *FaultResult) *Workload { return &f.Hedged })
+	summary.Repair = medianOfRepairRounds(tested, func(s *SchemeResult) Repair {
+		return s.ResultForFault(name).Repair
+	})
+	return summary
 }
 
 func medianOfWorkloadRounds(rounds []*SchemeResult, get func(*SchemeResult) *Workload) Workload {
 	var loads []Workload
-	for _, s := range rounds {
-		if l := get(s); l.Measured {
-			loads = append(loads, *l)
+	for _, round := range rounds {
+		if load := get(round); load.Measured {
+			loads = append(loads, *load)
 		}
 	}
 	if len(loads) == 0 {
 		return Workload{}
 	}
-	r := medianOfEachField(dropOverloadedSamples(loads, func(l Workload) bool { return l.Strain.Busy }))
-	r.Measured = true
-	r.Strain.Busy = !slices.ContainsFunc(loads, func(l Workload) bool { return !l.Strain.Busy })
-	return r
+
+	summary := medianOfEachField(dropOverloadedSamples(loads, func(l Workload) bool { return l.Strain.Busy }))
+	summary.Measured = true
+	summary.Strain.Busy = !slices.ContainsFunc(loads, func(l Workload) bool { return !l.Strain.Busy })
+	return summary
 }
 
 func medianOfRepairRounds(rounds []*SchemeResult, get func(*SchemeResult) Repair) Repair {
 	var every, needed, complete []Repair
-	for _, s := range rounds {
-		p := get(s)
-		every = append(every, p)
-		if p.Needed {
-			needed = append(needed, p)
-			if p.Complete {
-				complete = append(complete, p)
+	for _, round := range rounds {
+		repair := get(round)
+		every = append(every, repair)
+		if repair.Needed {
+			needed = append(needed, repair)
+			if repair.Complete {
+				complete = append(complete, repair)
 			}
 		}
 	}
-	count := every
+
+	// Prefer the repairs that finished, and then those that had something to do.
+	samples := every
 	switch {
 	case len(complete) > 0:
-		count = complete
+		samples = complete
 	case len(needed) > 0:
-		count = needed
+		samples = needed
 	}
-	r := medianOfEachField(dropOverloadedSamples(count, func(p Repair) bool { return p.Strain.Busy }))
-	r.Needed = len(needed) > 0
-	r.Complete = len(complete) == len(needed) // the repair must have finished in every round that needed one
-	r.Strain.Busy = !slices.ContainsFunc(count, func(p Repair) bool { return !p.Strain.Busy })
-	return r
+
+	summary := medianOfEachField(dropOverloadedSamples(samples, func(p Repair) bool { return p.Strain.Busy }))
+	summary.Needed = len(needed) > 0
+	// The repair must have finished in every round that needed one.
+	summary.Complete = len(complete) == len(needed)
+	summary.Strain.Busy = !slices.ContainsFunc(samples, func(p Repair) bool { return !p.Strain.Busy })
+	return summary
 }
 
 // dropOverloadedSamples removes the values measured on an overloaded host, unless all were.
@@ -213,6 +243,7 @@ func medianOfEachField[T any](all []T) (out T) {
 	if len(all) == 0 {
 		return out
 	}
+
 	values := make([]reflect.Value, len(all))
 	for i := range all {
 		values[i] = reflect.ValueOf(all[i])
@@ -228,33 +259,34 @@ func setEachFieldToMedian(to reflect.Value, from []reflect.Value) {
 			fields[j] = from[j].Field(i)
 		}
 		numbers := make([]float64, len(from))
-		switch f := to.Field(i); f.Kind() {
+
+		switch field := to.Field(i); field.Kind() {
 		case reflect.Struct:
-			setEachFieldToMedian(f, fields)
+			setEachFieldToMedian(field, fields)
 		case reflect.Float64:
 			for j := range fields {
 				numbers[j] = fields[j].Float()
 			}
-			f.SetFloat(Median(numbers))
+			field.SetFloat(Median(numbers))
 		case reflect.Int, reflect.Int64:
 			for j := range fields {
 				numbers[j] = float64(fields[j].Int())
 			}
-			f.SetInt(int64(Median(numbers)))
+			field.SetInt(int64(Median(numbers)))
 		}
 	}
 }
 
 // Median returns the median of the values, or 0 if there are none.
 func Median(values []float64) float64 {
-	s := slices.Sorted(slices.Values(values))
-	switch n := len(s); {
+	sorted := slices.Sorted(slices.Values(values))
+	switch n := len(sorted); {
 	case n == 0:
 		return 0
 	case n%2 == 1:
-		return s[n/2]
+		return sorted[n/2]
 	default:
-		return (s[n/2-1] + s[n/2]) / 2
+		return (sorted[n/2-1] + sorted[n/2]) / 2
 	}
 }
 
@@ -268,40 +300,48 @@ type Spread struct {
 // MedianAndRange returns the median, minimum and maximum of the metric that get extracts from each
 // round of scheme s. Rounds on an overloaded host are used only if there are no others.
 func (r *Run) MedianAndRange(s Scheme, get func(*SchemeResult) (x float64, busy, ok bool)) Spread {
-	type number struct {
-		x    float64
-		busy bool
+	type sample struct {
+		value float64
+		busy  bool
 	}
-	var all []number
+
 	rounds := resultsForScheme(r.Rounds, s)
 	if len(rounds) == 0 {
-		if one := r.ResultForScheme(s); one != nil {
-			rounds = append(rounds, one)
+		if round := r.ResultForScheme(s); round != nil {
+			rounds = append(rounds, round)
 		}
 	}
-	for _, one := range rounds {
-		if x, busy, ok := get(one); ok {
-			all = append(all, number{x, busy})
+
+	var samples []sample
+	for _, round := range rounds {
+		if value, busy, ok := get(round); ok {
+			samples = append(samples, sample{value, busy})
 		}
 	}
-	if len(all) == 0 {
+	if len(samples) == 0 {
 		return Spread{}
 	}
-	var xs []float64
-	for _, n := range dropOverloadedSamples(all, func(n number) bool { return n.busy }) {
-		xs = append(xs, n.x)
+
+	var values []float64
+	for _, kept := range dropOverloadedSamples(samples, func(x sample) bool { return x.busy }) {
+		values = append(values, kept.value)
 	}
-	return Spread{Median: Median(xs), Low: slices.Min(xs), High: slices.Max(xs), Count: len(xs),
-		Busy: !slices.ContainsFunc(all, func(n number) bool { return !n.busy })}
+	return Spread{
+		Median: Median(values),
+		Low:    slices.Min(values),
+		High:   slices.Max(values),
+		Count:  len(values),
+		Busy:   !slices.ContainsFunc(samples, func(x sample) bool { return !x.busy }),
+	}
 }
 
 // UntestedFaults returns an error message for each fault that hit no data in some round.
 func (r *Run) UntestedFaults() (all []string) {
 	for _, round := range r.Rounds {
-		for _, s := range round.Schemes {
-			for _, f := range s.Faults {
-				text := s.Title + ", " + f.Title + ": not tested: " + f.Untested
-				if f.Untested != "" && !slices.Contains(all, text) {
+		for _, scheme := range round.Schemes {
+			for _, fault := range scheme.Faults {
+				text := scheme.Title + ", " + fault.Title + ": not tested: " + fault.Untested
+				if fault.Untested != "" && !slices.Contains(all, text) {
 					all = append(all, text)
 				}
 			}

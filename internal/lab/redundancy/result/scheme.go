@@ -29,7 +29,8 @@ type schemeInfo struct {
 	layout                     Layout
 }
 
-// perParity stands in a layout for the configurable number of data blocks or disks per RAID-5 parity.
+// perParity is a placeholder in a layout for the configurable number of data blocks or disks per
+// RAID-5 parity.
 const perParity = -1
 
 // The families of schemes.
@@ -49,9 +50,12 @@ var schemes = []schemeInfo{
 	{Two, "2 replicas", software, "two replicas", Layout{Data: 1, Spare: 1}},
 	{Three, "3 replicas", software, "three replicas", Layout{Data: 1, Spare: 2}},
 	{RAIDCluster, "RAID-5 across nodes", software, "RAID-5 across nodes", Layout{Data: perParity, Spare: 1}},
-	{RS32, "RS-3-2", software, "erasure coding with 3 data and 2 parity units", Layout{Data: 3, Spare: 2, Striped: true}},
-	{RS63, "RS-6-3", software, "erasure coding with 6 data and 3 parity units", Layout{Data: 6, Spare: 3, Striped: true}},
-	{RS104, "RS-10-4", software, "erasure coding with 10 data and 4 parity units", Layout{Data: 10, Spare: 4, Striped: true}},
+	{RS32, "RS-3-2", software, "erasure coding with 3 data and 2 parity units",
+		Layout{Data: 3, Spare: 2, Striped: true}},
+	{RS63, "RS-6-3", software, "erasure coding with 6 data and 3 parity units",
+		Layout{Data: 6, Spare: 3, Striped: true}},
+	{RS104, "RS-10-4", software, "erasure coding with 10 data and 4 parity units",
+		Layout{Data: 10, Spare: 4, Striped: true}},
 	{RAIDBoth, "RAID-5 at both levels", bothFamilies, "RAID-5 across nodes, on RAID-5 arrays",
 		Layout{Data: perParity, Spare: 1, ArrayData: perParity, ArraySpare: 1}},
 }
@@ -98,12 +102,12 @@ func (s Scheme) Description() string { return s.info().description }
 // Layout returns the scheme's layout. dataPerParity is the number of data blocks or disks per
 // RAID-5 parity. It returns the zero Layout for an unknown scheme.
 func (s Scheme) Layout(dataPerParity int) Layout {
-	l := s.info().layout
-	if l.Data == perParity {
-		l.Data = dataPerParity
+	layout := s.info().layout
+	if layout.Data == perParity {
+		layout.Data = dataPerParity
 	}
-	if l.ArrayData == perParity {
-		l.ArrayData = dataPerParity
+	if layout.ArrayData == perParity {
+		layout.ArrayData = dataPerParity
 	}
-	return l
+	return layout
 }
