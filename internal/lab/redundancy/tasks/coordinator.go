@@ -17,27 +17,30 @@ func (m *machine) runCoordinator(ctx context.Context, term int) (map[int]uint32,
 			return nil, err
 		}
 	}
-	b := newScheduler(m.j, m.knownBlockChecksums())
-	defer context.AfterFunc(ctx, b.wakeWaiters)()
+
+	sched := newScheduler(m.j, m.knownBlockChecksums())
+	defer context.AfterFunc(ctx, sched.wakeWaiters)()
 	var wg sync.WaitGroup
 	for _, worker := range m.j.machines {
 		if worker == m {
 			continue
 		}
 		wg.Go(func() {
-			for t := b.acquireTask(ctx); t != nil; t = b.acquireTask(ctx) {
-				a, err := m.sendRequest(t.ctx, worker, message{Do: "checksum", Term: term, Block: t.block})
-				if !b.finishTask(t, a.Sum, err) {
+			for assigned := sched.acquireTask(ctx); assigned != nil; assigned = sched.acquireTask(ctx) {
+				req := message{Do: "checksum", Term: term, Block: assigned.block}
+				resp, err := m.sendRequest(assigned.ctx, worker, req)
+				if !sched.finishTask(assigned, resp.Sum, err) {
 					return
 				}
 			}
 		})
 	}
 	wg.Wait()
-	if len(b.results) < b.blocks {
-		return b.results, errors.New("no worker is left")
+
+	if len(sched.results) < sched.blocks {
+		return sched.results, errors.New("no worker is left")
 	}
-	return b.results, nil
+	return sched.results, nil
 }
 
 // runElection asks the other nodes to elect m coordinator. Each node votes once per term. A vote
@@ -50,17 +53,18 @@ func (m *machine) runElection(ctx context.Context, term int) error {
 			continue
 		}
 		wg.Go(func() {
-			a, err := m.sendRequest(ctx, other, message{Do: "vote", Term: term})
+			resp, err := m.sendRequest(ctx, other, message{Do: "vote", Term: term})
 			if err != nil {
 				return
 			}
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			votes++
-			maps.Copy(m.results, a.Answers)
+			maps.Copy(m.results, resp.Answers)
 		})
 	}
 	wg.Wait()
+
 	if votes <= len(m.j.machines)/2 {
 		return errors.New("no majority has voted for this node")
 	}
@@ -72,13 +76,13 @@ func (m *machine) runElection(ctx context.Context, term int) error {
 
 // checkAndAdoptTerm reports whether the request's election term is acceptable, and if so adopts it.
 // It rejects older terms and a second vote in the same term.
-func (m *machine) checkAndAdoptTerm(q *message) bool {
+func (m *machine) checkAndAdoptTerm(req *message) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if q.Term < m.term || q.Term == m.term && q.Do != "checksum" {
+	if req.Term < m.term || req.Term == m.term && req.Do != "checksum" {
 		return false
 	}
-	m.term = q.Term
+	m.term = req.Term
 	return true
 }
 
@@ -102,14 +106,14 @@ type task struct {
 }
 
 func newScheduler(j *job, results map[int]uint32) *scheduler {
-	b := &scheduler{j: j, blocks: j.cfg.Setup.Blocks, results: results}
-	b.changed = sync.NewCond(&b.mu)
-	for block := range b.blocks {
+	s := &scheduler{j: j, blocks: j.cfg.Setup.Blocks, results: results}
+	s.changed = sync.NewCond(&s.mu)
+	for block := range s.blocks {
 		if _, ok := results[block]; !ok {
-			b.todo = append(b.todo, block)
+			s.todo = append(s.todo, block)
 		}
 	}
-	return b
+	return s
 }
 
 // wakeWaiters wakes all goroutines blocked in acquireTask.
@@ -143,10 +147,12 @@ func (s *scheduler) nextBlockToAssign() int {
 		s.todo = s.todo[1:]
 		return block
 	}
+
 	if s.j.group == result.Hybrid {
 		for _, t := range s.running {
 			_, done := s.results[t.block] // don't speculate on a block that another worker has finished
-			if !done && !slices.ContainsFunc(s.running, func(o *task) bool { return o != t && o.block == t.block }) {
+			isDuplicate := func(other *task) bool { return other != t && other.block == t.block }
+			if !done && !slices.ContainsFunc(s.running, isDuplicate) {
 				return t.block
 			}
 		}
@@ -161,20 +167,23 @@ func (s *scheduler) finishTask(t *task, sum uint32, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.changed.Broadcast()
-	s.running = slices.DeleteFunc(s.running, func(o *task) bool { return o == t })
+
+	s.running = slices.DeleteFunc(s.running, func(other *task) bool { return other == t })
 	if _, done := s.results[t.block]; done {
 		return true // another worker finished the block first
 	}
 	if err != nil {
-		if !slices.ContainsFunc(s.running, func(o *task) bool { return o.block == t.block }) {
+		if !slices.ContainsFunc(s.running, func(other *task) bool { return other.block == t.block }) {
 			s.todo = append([]int{t.block}, s.todo...)
 		}
 		return false
 	}
+
+	// The first result counts, so cancel any other task for the same block.
 	s.results[t.block] = sum
-	for _, o := range s.running {
-		if o.block == t.block {
-			o.stop()
+	for _, other := range s.running {
+		if other.block == t.block {
+			other.stop()
 		}
 	}
 	s.j.incrementResultCount()

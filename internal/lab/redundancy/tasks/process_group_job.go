@@ -35,33 +35,38 @@ type attempt struct {
 
 func secondsToDuration(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// newJob starts a process group's nodes and makes some slow or Byzantine, as the fault m requires.
-func newJob(ctx context.Context, cfg *Config, g result.ProcessGroupKind, m result.TaskFault) (j *job, err error) {
-	j = &job{cfg: cfg, group: g, fault: m}
+// newJob starts a process group's nodes and makes some slow or Byzantine, as the fault requires.
+func newJob(ctx context.Context, cfg *Config, group result.ProcessGroupKind,
+	fault result.TaskFault) (j *job, err error) {
+	j = &job{cfg: cfg, group: group, fault: fault}
 	j.net.Under = cfg.Dial
 	if j.submitter, err = j.newMachine(ctx, 0); err != nil {
 		return nil, err
 	}
 	j.submitter.link.SetLimits(0, secondsToDuration(cfg.Setup.LinkLatency)/2)
-	for n := range cfg.Setup.Nodes {
-		one, err := j.newMachine(ctx, n+1)
+
+	for i := range cfg.Setup.Nodes {
+		node, err := j.newMachine(ctx, i+1)
 		if err != nil {
 			j.close()
 			return nil, err
 		}
-		j.machines = append(j.machines, one)
+		j.machines = append(j.machines, node)
 	}
-	second := j.machines[1] // make machine 1 faulty, because machine 0 can be the coordinator
-	switch m {
+
+	// Make machine 1 faulty, because machine 0 can be the coordinator.
+	second := j.machines[1]
+	switch fault {
 	case result.Slow:
 		second.link.SetLimits(int64(cfg.Setup.LinkRate/10), secondsToDuration(cfg.Setup.LinkLatency)/2)
 	case result.ByzantineNode:
 		second.byzantine = true
 	case result.ByzantineMajority:
-		for _, one := range j.machines[1 : 2+cfg.Setup.Nodes/2] {
-			one.byzantine = true
+		for _, node := range j.machines[1 : 2+cfg.Setup.Nodes/2] {
+			node.byzantine = true
 		}
 	}
+
 	j.begun = time.Now()
 	return j, nil
 }
@@ -92,7 +97,7 @@ func (j *job) incrementResultCount() {
 }
 
 // maybeInjectCrash crashes the node chosen to fail once a quarter of the job's results have
-// arrived, when every worker still has work left. Nodes call it halfway through each block.
+// arrived, when every worker still has work left. Nodes call it a third of the way into each block.
 func (j *job) maybeInjectCrash(m *machine) {
 	victim := j.machines[1]
 	switch j.fault {
@@ -105,6 +110,7 @@ func (j *job) maybeInjectCrash(m *machine) {
 	default:
 		return
 	}
+
 	j.mu.Lock()
 	due := !j.crashed && j.resultCount >= j.cfg.Setup.Blocks/4
 	j.crashed = j.crashed || due
@@ -143,13 +149,14 @@ func (j *job) endAttempt(a *attempt, checksum uint32, bytesRead int64, err error
 
 // runWithoutCoordinator has every node checksum every block, and returns the accepted checksums.
 func (j *job) runWithoutCoordinator(ctx context.Context) map[int]uint32 {
-	need := 1
+	quorum := 1
 	if j.group == result.FlatMajority {
-		need = len(j.machines)/2 + 1
+		quorum = len(j.machines)/2 + 1
 	}
+
 	checksums := map[int]uint32{}
 	for block := range j.cfg.Setup.Blocks {
-		if sum, ok := j.collectChecksumQuorum(ctx, block, need); ok {
+		if sum, ok := j.collectChecksumQuorum(ctx, block, quorum); ok {
 			checksums[block] = sum
 			j.incrementResultCount()
 		}
@@ -164,6 +171,7 @@ func (j *job) collectChecksumQuorum(ctx context.Context, block, quorum int) (uin
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer stop() // cancels the remaining requests
+
 	type vote struct {
 		sum uint32
 		err error
@@ -171,10 +179,11 @@ func (j *job) collectChecksumQuorum(ctx context.Context, block, quorum int) (uin
 	votes := make(chan vote, len(j.machines))
 	for _, m := range j.machines {
 		wg.Go(func() {
-			a, err := j.submitter.sendRequest(ctx, m, message{Do: "checksum", Block: block})
-			votes <- vote{a.Sum, err}
+			resp, err := j.submitter.sendRequest(ctx, m, message{Do: "checksum", Block: block})
+			votes <- vote{resp.Sum, err}
 		})
 	}
+
 	count := map[uint32]int{}
 	for range j.machines {
 		if v := <-votes; v.err == nil {
@@ -191,9 +200,9 @@ func (j *job) collectChecksumQuorum(ctx context.Context, block, quorum int) (uin
 // enabled, it submits the job to the next node, which must first win an election.
 func (j *job) runWithCoordinator(ctx context.Context) map[int]uint32 {
 	for i, m := range j.machines {
-		a, err := j.submitter.sendRequest(ctx, m, message{Do: "lead", Term: i + 1})
+		resp, err := j.submitter.sendRequest(ctx, m, message{Do: "lead", Term: i + 1})
 		if err == nil || j.group != result.Elected || ctx.Err() != nil {
-			return a.Answers
+			return resp.Answers
 		}
 	}
 	return nil

@@ -24,15 +24,23 @@ type Config struct {
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Listen func(ctx context.Context) (net.Listener, error)
 
-	Setup      result.TasksSetup
-	Groups     []result.ProcessGroupKind                           // kinds of process groups to compare; nil means all
-	Faults     []result.TaskFault                                  // faults to inject; nil means all
-	OnJobStart func(g result.ProcessGroupKind, m result.TaskFault) // optional hook called before each job
+	Setup  result.TasksSetup
+	Groups []result.ProcessGroupKind // kinds of process groups to compare; nil means all
+	Faults []result.TaskFault        // faults to inject; nil means all
+	// OnJobStart, if not nil, is called before each job.
+	OnJobStart func(group result.ProcessGroupKind, fault result.TaskFault)
 }
 
 // Defaults returns a benchmark setup that takes about 30 s and does not overload a two-CPU host.
 func Defaults() result.TasksSetup {
-	return result.TasksSetup{Nodes: 5, Blocks: 12, BlockBytes: 512 << 10, LinkRate: 5e6, LinkLatency: 0.0002, Seed: 1}
+	return result.TasksSetup{
+		Nodes:       5,
+		Blocks:      12,
+		BlockBytes:  512 << 10,
+		LinkRate:    5e6,
+		LinkLatency: 0.0002,
+		Seed:        1,
+	}
 }
 
 // Validate returns an error that lists every invalid field.
@@ -43,22 +51,32 @@ func (c *Config) Validate() error {
 			errs = append(errs, fmt.Errorf("tasks: "+format, args...))
 		}
 	}
-	s := &c.Setup
-	need(s.Nodes >= 3 && s.Nodes <= 50, "a group of %d nodes: want 3 to 50", s.Nodes)
-	least := (8*s.Nodes - 6) / 3 // enough blocks to keep a worker busy until its injected crash
-	need(s.Blocks >= least && s.Blocks <= 10_000, "%d blocks for %d nodes: want %d to 10000", s.Blocks, s.Nodes, least)
-	need(s.BlockBytes >= dfs.BytesPerChecksum && s.BlockBytes <= 1<<30 && s.BlockBytes%dfs.BytesPerChecksum == 0,
-		"a block of %d bytes: want up to 1 GiB, in multiples of %d", s.BlockBytes, dfs.BytesPerChecksum)
-	need(s.LinkRate >= 1000, "links of %.0f bytes/s: want 1000 or more", s.LinkRate)
-	need(s.LinkLatency >= 0 && s.LinkLatency <= 10, "a latency of %v s: want 0 to 10", s.LinkLatency)
-	for _, g := range c.Groups {
-		need(slices.Contains(result.ProcessGroupKinds(), g), "unknown group %q: want %v", g, result.ProcessGroupKinds())
+
+	setup := &c.Setup
+	need(setup.Nodes >= 3 && setup.Nodes <= 50, "a group of %d nodes: want 3 to 50", setup.Nodes)
+	minBlocks := (8*setup.Nodes - 6) / 3 // enough blocks to keep a worker busy until its injected crash
+	need(setup.Blocks >= minBlocks && setup.Blocks <= 10_000,
+		"%d blocks for %d nodes: want %d to 10000", setup.Blocks, setup.Nodes, minBlocks)
+	wholeChunks := setup.BlockBytes%dfs.BytesPerChecksum == 0
+	need(setup.BlockBytes >= dfs.BytesPerChecksum && setup.BlockBytes <= 1<<30 && wholeChunks,
+		"a block of %d bytes: want up to 1 GiB, in multiples of %d", setup.BlockBytes, dfs.BytesPerChecksum)
+	need(setup.LinkRate >= 1000, "links of %.0f bytes/s: want 1000 or more", setup.LinkRate)
+	need(setup.LinkLatency >= 0 && setup.LinkLatency <= 10,
+		"a latency of %v s: want 0 to 10", setup.LinkLatency)
+
+	for _, group := range c.Groups {
+		need(slices.Contains(result.ProcessGroupKinds(), group),
+			"unknown group %q: want %v", group, result.ProcessGroupKinds())
 	}
-	for _, m := range c.Faults {
-		need(slices.Contains(result.TaskFaults(), m), "unknown fault %q: want %v", m, result.TaskFaults())
+	for _, fault := range c.Faults {
+		need(slices.Contains(result.TaskFaults(), fault),
+			"unknown fault %q: want %v", fault, result.TaskFaults())
 	}
-	hierarchical := len(c.Groups) == 0 || slices.ContainsFunc(c.Groups, func(g result.ProcessGroupKind) bool { return !g.IsFlat() })
-	need(hierarchical || !slices.Equal(c.Faults, []result.TaskFault{result.CoordinatorCrash}), "a flat group has no coordinator that could crash")
+
+	hasCoordinator := func(group result.ProcessGroupKind) bool { return !group.IsFlat() }
+	hierarchical := len(c.Groups) == 0 || slices.ContainsFunc(c.Groups, hasCoordinator)
+	onlyCoordinatorCrash := slices.Equal(c.Faults, []result.TaskFault{result.CoordinatorCrash})
+	need(hierarchical || !onlyCoordinatorCrash, "a flat group has no coordinator that could crash")
 	return errors.Join(errs...)
 }
 
@@ -77,49 +95,55 @@ func Run(ctx context.Context, cfg Config) (*result.Tasks, error) {
 	if len(cfg.Faults) == 0 {
 		cfg.Faults = result.TaskFaults()
 	}
-	r := &result.Tasks{Begun: time.Now(), Setup: cfg.Setup}
-	truth, err := cfg.writeInputFiles(ctx)
+
+	results := &result.Tasks{Begun: time.Now(), Setup: cfg.Setup}
+	wantChecksums, err := cfg.writeInputFiles(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("tasks: writing the blocks: %w", err)
 	}
-	for _, m := range cfg.Faults {
-		for _, g := range cfg.Groups {
-			if g.IsFlat() && m == result.CoordinatorCrash {
+
+	for _, fault := range cfg.Faults {
+		for _, group := range cfg.Groups {
+			if group.IsFlat() && fault == result.CoordinatorCrash {
 				continue // flat groups have no coordinator
 			}
 			if cfg.OnJobStart != nil {
-				cfg.OnJobStart(g, m)
+				cfg.OnJobStart(group, fault)
 			}
-			done, err := cfg.runJob(ctx, g, m, truth)
+			finished, err := cfg.runJob(ctx, group, fault, wantChecksums)
 			if ctx.Err() != nil {
-				r.Interrupted = true
-				return r, ctx.Err()
+				results.Interrupted = true
+				return results, ctx.Err()
 			}
 			if err != nil {
-				return nil, fmt.Errorf("tasks: %s, %s: %w", g.Title(), m.Title(), err)
+				return nil, fmt.Errorf("tasks: %s, %s: %w", group.Title(), fault.Title(), err)
 			}
-			r.Jobs = append(r.Jobs, *done)
+			results.Jobs = append(results.Jobs, *finished)
 		}
 	}
-	r.Seconds = time.Since(r.Begun).Seconds()
-	return r, nil
+
+	results.Seconds = time.Since(results.Begun).Seconds()
+	return results, nil
 }
 
 // writeInputFiles writes the job's input and returns the correct checksum of each block.
 func (c *Config) writeInputFiles(ctx context.Context) (checksums []uint32, err error) {
-	cl, err := client.Open(client.Config{NameNodes: c.NameNodes, User: c.User, Dial: c.Dial})
+	hdfs, err := client.Open(client.Config{NameNodes: c.NameNodes, User: c.User, Dial: c.Dial})
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, cl.Close()) }()
-	src := rand.New(rand.NewPCG(c.Setup.Seed, 0))
+	defer func() { err = errors.Join(err, hdfs.Close()) }()
+
+	rng := rand.New(rand.NewPCG(c.Setup.Seed, 0))
 	data := make([]byte, c.Setup.BlockBytes)
 	for block := range c.Setup.Blocks {
 		for i := range data {
-			data[i] = byte(src.Uint32())
+			data[i] = byte(rng.Uint32())
 		}
 		checksums = append(checksums, crc32.Checksum(data, protocol.Castagnoli))
-		w, err := cl.Create(ctx, blockPath(block), client.CreateOptions{BlockSize: c.Setup.BlockBytes, Overwrite: true})
+
+		opt := client.CreateOptions{BlockSize: c.Setup.BlockBytes, Overwrite: true}
+		w, err := hdfs.Create(ctx, blockPath(block), opt)
 		if err != nil {
 			return nil, err
 		}
@@ -133,37 +157,41 @@ func (c *Config) writeInputFiles(ctx context.Context) (checksums []uint32, err e
 	return checksums, nil
 }
 
-// runJob runs the job on process group g under fault m, and checks it against the true checksums.
-func (c *Config) runJob(ctx context.Context, g result.ProcessGroupKind, m result.TaskFault, wantChecksums []uint32) (*result.Job, error) {
-	j, err := newJob(ctx, c, g, m)
+// runJob runs the job on a process group under a fault, and checks it against the true checksums.
+func (c *Config) runJob(ctx context.Context, group result.ProcessGroupKind, fault result.TaskFault,
+	wantChecksums []uint32) (*result.Job, error) {
+	j, err := newJob(ctx, c, group, fault)
 	if err != nil {
 		return nil, err
 	}
+
 	work := j.runWithCoordinator
-	if g.IsFlat() {
+	if group.IsFlat() {
 		work = j.runWithoutCoordinator
 	}
 	checksums := work(ctx)
-	r := &result.Job{Group: g, Fault: m, Seconds: time.Since(j.begun).Seconds()}
+	finished := &result.Job{Group: group, Fault: fault, Seconds: time.Since(j.begun).Seconds()}
 	j.close()
+
 	for block, want := range wantChecksums {
 		switch got, ok := checksums[block]; {
 		case !ok:
-			r.Missing++
+			finished.Missing++
 		case got == want:
-			r.Right++
+			finished.Right++
 		default:
-			r.Wrong++
+			finished.Wrong++
 		}
 	}
-	r.Events = j.events
-	for _, a := range j.attempts {
-		r.Work += float64(a.Bytes) / float64(c.Setup.BlockBytes*int64(c.Setup.Blocks))
-		if a.Outcome == result.Used && a.sum != wantChecksums[a.Block] {
-			a.Outcome = result.Wrong
+
+	finished.Events = j.events
+	for _, attempted := range j.attempts {
+		finished.Work += float64(attempted.Bytes) / float64(c.Setup.BlockBytes*int64(c.Setup.Blocks))
+		if attempted.Outcome == result.Used && attempted.sum != wantChecksums[attempted.Block] {
+			attempted.Outcome = result.Wrong
 		}
-		r.Attempts = append(r.Attempts, a.Attempt)
+		finished.Attempts = append(finished.Attempts, attempted.Attempt)
 	}
-	r.MarkRedundantAttempts()
-	return r, nil
+	finished.MarkRedundantAttempts()
+	return finished, nil
 }

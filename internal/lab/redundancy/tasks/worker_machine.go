@@ -38,7 +38,8 @@ type machine struct {
 
 // message is a request or response between nodes, sent as one line of JSON.
 type message struct {
-	Do      string         `json:"do,omitempty"` // request type: "checksum", "lead" (coordinate the job) or "vote"
+	// Do is the request type: "checksum", "lead" (coordinate the job) or "vote".
+	Do      string         `json:"do,omitempty"`
 	Term    int            `json:"term,omitempty"`
 	Block   int            `json:"block,omitempty"`
 	Sum     uint32         `json:"sum,omitempty"`
@@ -50,19 +51,30 @@ type message struct {
 var errRefused = errors.New("refused")
 
 func (j *job) newMachine(ctx context.Context, nodeNumber int) (*machine, error) {
-	s := &j.cfg.Setup
-	m := &machine{j: j, n: nodeNumber, results: map[int]uint32{}, link: j.net.AddNode("", int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)}
+	setup := &j.cfg.Setup
+	m := &machine{
+		j:       j,
+		n:       nodeNumber,
+		results: map[int]uint32{},
+		link:    j.net.AddNode("", int64(setup.LinkRate), secondsToDuration(setup.LinkLatency)/2),
+	}
 	m.ctx, m.stop = context.WithCancel(context.WithoutCancel(ctx))
+
 	var err error
 	if m.port, err = j.listen(ctx, m.link); err != nil {
 		return nil, err
 	}
-	m.hdfs, err = client.Open(
-		client.Config{NameNodes: j.cfg.NameNodes, User: j.cfg.User, Dial: m.link.Dial, RetryTimeout: -1, Read: client.ReadConfig{Attempts: 1}},
-	)
+	m.hdfs, err = client.Open(client.Config{
+		NameNodes:    j.cfg.NameNodes,
+		User:         j.cfg.User,
+		Dial:         m.link.Dial,
+		RetryTimeout: -1,
+		Read:         client.ReadConfig{Attempts: 1},
+	})
 	if err != nil {
 		return nil, errors.Join(err, m.port.Close())
 	}
+
 	m.wg.Go(m.serve)
 	return m, nil
 }
@@ -81,81 +93,87 @@ func (m *machine) close() {
 
 func (m *machine) serve() {
 	for {
-		c, err := m.port.Accept()
+		conn, err := m.port.Accept()
 		if err != nil {
 			return
 		}
-		m.wg.Go(func() { m.serveConn(c) })
+		m.wg.Go(func() { m.serveConn(conn) })
 	}
 }
 
 // serveConn handles one request, and cancels it if the requester disconnects.
-func (m *machine) serveConn(c net.Conn) {
-	defer c.Close()
-	in := json.NewDecoder(c)
-	var q message
-	if in.Decode(&q) != nil {
+func (m *machine) serveConn(conn net.Conn) {
+	defer conn.Close()
+	decoder := json.NewDecoder(conn)
+	var req message
+	if decoder.Decode(&req) != nil {
 		return
 	}
+
 	ctx, stop := context.WithCancel(m.ctx)
 	defer stop()
 	m.wg.Go(func() {
-		_ = in.Decode(&message{}) // this read returns when the requester closes the connection
+		_ = decoder.Decode(&message{}) // this read returns when the requester closes the connection
 		stop()
 	})
-	a, err := m.handleRequest(ctx, &q)
+
+	resp, err := m.handleRequest(ctx, &req)
 	if err != nil {
-		a.Refused = err.Error()
+		resp.Refused = err.Error()
 	}
 	if ctx.Err() == nil {
-		_ = json.NewEncoder(c).Encode(a) // on failure, the requester sees the connection close
+		_ = json.NewEncoder(conn).Encode(resp) // on failure, the requester sees the connection close
 	}
 }
 
-func (m *machine) handleRequest(ctx context.Context, q *message) (message, error) {
-	if !m.checkAndAdoptTerm(q) {
+func (m *machine) handleRequest(ctx context.Context, req *message) (message, error) {
+	if !m.checkAndAdoptTerm(req) {
 		return message{}, errors.New("there is a newer coordinator")
 	}
-	switch q.Do {
+
+	switch req.Do {
 	case "checksum":
-		sum, err := m.processBlock(ctx, q.Block)
+		sum, err := m.processBlock(ctx, req.Block)
 		return message{Sum: sum}, err
 	case "vote":
 		return message{Answers: m.knownBlockChecksums()}, nil
 	case "lead":
-		checksums, err := m.runCoordinator(ctx, q.Term)
+		checksums, err := m.runCoordinator(ctx, req.Term)
 		return message{Answers: checksums}, err
 	}
 	return message{}, errors.New("no such request")
 }
 
-// sendRequest sends q from m to another node and waits for the response.
-func (m *machine) sendRequest(ctx context.Context, to *machine, q message) (a message, err error) {
-	c, err := m.link.Dial(ctx, to.port.Addr().String())
+// sendRequest sends req from m to another node and waits for the response.
+func (m *machine) sendRequest(ctx context.Context, to *machine, req message) (resp message, err error) {
+	conn, err := m.link.Dial(ctx, to.port.Addr().String())
 	if err != nil {
-		return a, err
+		return resp, err
 	}
-	defer c.Close()
-	defer context.AfterFunc(ctx, func() { c.Close() })()
-	if err = json.NewEncoder(c).Encode(q); err == nil {
-		err = json.NewDecoder(c).Decode(&a)
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
+	if err = json.NewEncoder(conn).Encode(req); err == nil {
+		err = json.NewDecoder(conn).Decode(&resp)
 	}
-	if err == nil && a.Refused != "" {
+	if err == nil && resp.Refused != "" {
 		err = errRefused
 	}
-	return a, err
+	return resp, err
 }
 
 // processBlock returns a block's checksum. A Byzantine node returns a fake checksum without
 // reading. All Byzantine nodes return the same fake, which is the worst case for voting.
 func (m *machine) processBlock(ctx context.Context, block int) (sum uint32, err error) {
-	a, before := m.j.beginAttempt(m.n, block), m.link.Counters().Received
+	current := m.j.beginAttempt(m.n, block)
+	receivedBefore := m.link.Counters().Received
 	if m.byzantine {
 		sum = crc32.Checksum([]byte{byte(block), byte(block >> 8)}, protocol.Castagnoli)
 	} else {
 		sum, err = m.readBlockAndComputeChecksum(ctx, block)
 	}
-	m.j.endAttempt(a, sum, m.link.Counters().Received-before, err)
+	m.j.endAttempt(current, sum, m.link.Counters().Received-receivedBefore, err)
+
 	if err == nil {
 		m.mu.Lock()
 		m.results[block] = sum
@@ -170,16 +188,18 @@ func (m *machine) readBlockAndComputeChecksum(ctx context.Context, block int) (s
 		return 0, err
 	}
 	defer f.Close()
+
 	buf := make([]byte, readSize)
-	done := int64(0)
-	middle := m.j.cfg.Setup.BlockBytes / 3
+	bytesRead := int64(0)
+	crashOffset := m.j.cfg.Setup.BlockBytes / 3
 	for {
 		n, err := f.Read(buf)
 		sum = crc32.Update(sum, protocol.Castagnoli, buf[:n])
-		done += int64(n)
-		if done >= middle && done-int64(n) < middle {
+		bytesRead += int64(n)
+		if bytesRead >= crashOffset && bytesRead-int64(n) < crashOffset {
 			m.j.maybeInjectCrash(m)
 		}
+
 		if err == io.EOF {
 			return sum, ctx.Err()
 		}
