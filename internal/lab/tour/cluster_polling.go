@@ -16,18 +16,19 @@ func pollUntil(ctx context.Context, what string, cond func(context.Context) (boo
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	var last error
+
+	var lastErr error
 	for {
 		ok, err := cond(ctx)
 		if ok {
 			return nil
 		}
 		if err != nil && ctx.Err() == nil {
-			last = err
+			lastErr = err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("waited for %s: %w", what, errors.Join(context.Cause(ctx), last))
+			return fmt.Errorf("waited for %s: %w", what, errors.Join(context.Cause(ctx), lastErr))
 		case <-tick.C:
 		}
 	}
@@ -42,41 +43,53 @@ func (t *tour) fetchParityStats(ctx context.Context) (parityStats, error) {
 	if err != nil {
 		return parityStats{}, err
 	}
-	var g parityStats
-	for name, to := range map[string]*int64{"groups": &g.groups, "members": &g.members, "candidates": &g.candidates, "forming": &g.forming,
-		"degraded": &g.degraded, "lost": &g.lost} {
-		v, ok := metrics["parity_"+name]
-		if !ok {
-			return g, fmt.Errorf("the NameNode has no metric parity_%s", name)
-		}
-		*to = v
+
+	var stats parityStats
+	required := map[string]*int64{
+		"groups":     &stats.groups,
+		"members":    &stats.members,
+		"candidates": &stats.candidates,
+		"forming":    &stats.forming,
+		"degraded":   &stats.degraded,
+		"lost":       &stats.lost,
 	}
-	g.parityBytes = metrics["parity_bytes"]
-	return g, nil
+	for name, field := range required {
+		value, ok := metrics["parity_"+name]
+		if !ok {
+			return stats, fmt.Errorf("the NameNode has no metric parity_%s", name)
+		}
+		*field = value
+	}
+	stats.parityBytes = metrics["parity_bytes"]
+	return stats, nil
 }
 
 // isParityEncoded reports whether all eligible blocks are in parity groups.
 func (t *tour) isParityEncoded(ctx context.Context) (bool, error) {
-	g, err := t.fetchParityStats(ctx)
-	return err == nil && g.groups > 0 && g.candidates <= 1 && g.forming == 0, err // one block can't form a parity group, so it may stay ungrouped
+	stats, err := t.fetchParityStats(ctx)
+	// One block can't form a parity group, so it may stay ungrouped.
+	return err == nil && stats.groups > 0 && stats.candidates <= 1 && stats.forming == 0, err
 }
 
 // isFullyRedundant reports whether all dead DataNodes are detected and redundancy is restored.
 func (t *tour) isFullyRedundant(ctx context.Context) (bool, error) {
 	running := 0
-	for _, p := range t.cl.DataNodes {
-		if p.IsRunning() {
+	for _, server := range t.cl.DataNodes {
+		if server.IsRunning() {
 			running++
 		}
 	}
+
 	live, err := t.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 	if err != nil || len(live) != running {
 		return false, err
 	}
-	s, err := t.c.Admin().ReplicatedBlockStats(ctx)
-	if err != nil || s != (client.BlockStats{PendingDeletion: s.PendingDeletion}) {
+
+	blocks, err := t.c.Admin().ReplicatedBlockStats(ctx)
+	if err != nil || blocks != (client.BlockStats{PendingDeletion: blocks.PendingDeletion}) {
 		return false, err
 	}
-	g, err := t.fetchParityStats(ctx)
-	return err == nil && g.degraded == 0 && g.lost == 0, err
+
+	parity, err := t.fetchParityStats(ctx)
+	return err == nil && parity.degraded == 0 && parity.lost == 0, err
 }

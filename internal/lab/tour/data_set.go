@@ -61,6 +61,7 @@ func generateDataSet() *dataSet {
 		_, _ = source.Read(data) // ChaCha8.Read never fails
 		s.addLocalFile(name, data)
 	}
+
 	for i := range smallFiles {
 		add(fmt.Sprintf("small-%02d", i), 10_000+rand.New(source).IntN(100_000))
 	}
@@ -84,23 +85,24 @@ func (s *dataSet) uploadAll(ctx context.Context, c *client.Client) error {
 		file *localFile
 	}
 	var jobs []job
-	for k := range redundancyDirs {
+	for kind := range redundancyDirs {
 		for _, f := range s.local {
-			jobs = append(jobs, job{k, f})
+			jobs = append(jobs, job{kind, f})
 		}
 	}
+
 	return runParallel(len(jobs), func(i int) error {
 		j := jobs[i]
-		k := redundancyDirs[j.kind]
-		return s.writeAndRecordForVerification(ctx, c, k.dir+"/"+j.file.name, k.replication, j.file)
+		target := redundancyDirs[j.kind]
+		return s.writeAndRecordForVerification(ctx, c, target.dir+"/"+j.file.name, target.replication, j.file)
 	})
 }
 
 // uploadFile writes f to name, with the replication of name's directory.
 func (s *dataSet) uploadFile(ctx context.Context, c *client.Client, name string, f *localFile) error {
-	for _, k := range redundancyDirs {
-		if strings.HasPrefix(name, k.dir+"/") {
-			return s.writeAndRecordForVerification(ctx, c, name, k.replication, f)
+	for _, target := range redundancyDirs {
+		if strings.HasPrefix(name, target.dir+"/") {
+			return s.writeAndRecordForVerification(ctx, c, name, target.replication, f)
 		}
 	}
 	return fmt.Errorf("%s is in no directory of the tour", name)
@@ -108,8 +110,10 @@ func (s *dataSet) uploadFile(ctx context.Context, c *client.Client, name string,
 
 // writeAndRecordForVerification writes a file and records it for verification once the write is
 // acknowledged.
-func (s *dataSet) writeAndRecordForVerification(ctx context.Context, c *client.Client, name string, replication uint16, f *localFile) error {
-	w, err := c.Create(ctx, name, client.CreateOptions{Overwrite: true, Replication: replication, BlockSize: blockSize})
+func (s *dataSet) writeAndRecordForVerification(ctx context.Context, c *client.Client, name string,
+	replication uint16, f *localFile) error {
+	opt := client.CreateOptions{Overwrite: true, Replication: replication, BlockSize: blockSize}
+	w, err := c.Create(ctx, name, opt)
 	if err != nil {
 		return err
 	}
@@ -119,6 +123,7 @@ func (s *dataSet) writeAndRecordForVerification(ctx context.Context, c *client.C
 	if err := w.Close(); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.acked[name] = f
@@ -134,6 +139,7 @@ func (s *dataSet) verifyAll(ctx context.Context, c *client.Client) (files int, s
 		size += int64(len(f.data))
 	}
 	s.mu.Unlock()
+
 	err = runParallel(len(names), func(i int) error {
 		s.mu.Lock()
 		want := s.acked[names[i]]
@@ -153,37 +159,41 @@ func (s *dataSet) verifyFile(ctx context.Context, c *client.Client, name string,
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
+
 	if !bytes.Equal(got, want.data) {
-		return fmt.Errorf("%s: the %d bytes read differ from the %d that were acknowledged", name, len(got), len(want.data))
+		return fmt.Errorf("%s: the %d bytes read differ from the %d that were acknowledged",
+			name, len(got), len(want.data))
 	}
 	return nil
 }
 
-// runParallel calls work for 0 to n-1, eight at a time, and stops after the first error.
+// runParallel calls work for 0 to n-1, eight at a time, and starts no call after the first error.
 func runParallel(n int, work func(i int) error) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	var first error
+	var errs error
 	next := 0
+
 	for range min(8, n) {
 		wg.Go(func() {
 			for {
 				mu.Lock()
 				i := next
 				next++
-				stop := first != nil
+				stop := errs != nil
 				mu.Unlock()
 				if i >= n || stop {
 					return
 				}
+
 				if err := work(i); err != nil {
 					mu.Lock()
-					first = errors.Join(first, err)
+					errs = errors.Join(errs, err)
 					mu.Unlock()
 				}
 			}
 		})
 	}
 	wg.Wait()
-	return first
+	return errs
 }

@@ -23,12 +23,21 @@ type cluster struct {
 // newCluster configures the tour's cluster in dir, but starts no server.
 func newCluster(dir string) (*cluster, error) {
 	servers, err := process.NewCluster(process.ClusterConfig{
-		Dir: dir, NameNodes: 1, DataNodes: numNonArrayNodes + 1, Settings: process.FastTimingSettings(),
+		Dir:       dir,
+		NameNodes: 1,
+		DataNodes: numNonArrayNodes + 1,
+		Settings:  process.FastTimingSettings(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{servers, dir, servers.NameNodes[0], servers.DataNodes[numNonArrayNodes]}
+	c := &cluster{
+		Cluster:   servers,
+		dir:       dir,
+		nameNode:  servers.NameNodes[0],
+		arrayNode: servers.DataNodes[numNonArrayNodes],
+	}
+
 	var disks []string
 	for _, name := range []string{"disk1", "disk2", "disk3", "disk4"} {
 		disks = append(disks, c.raidArrayDiskDir(name))

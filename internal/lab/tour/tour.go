@@ -33,17 +33,18 @@ type tour struct {
 func Run(ctx context.Context, e *cli.Env, args []string) int {
 	flags := pflag.NewFlagSet("fs tour", pflag.ContinueOnError)
 	flags.SetOutput(e.Stderr)
-	keep := flags.String("keep", "", "keep the cluster in `DIR`, which must be empty or missing (default: a temporary directory)")
+	keep := flags.String("keep", "",
+		"keep the cluster in `DIR`, which must be empty or missing (default: a temporary directory)")
 	flags.Usage = func() {
-		fmt.Fprintf(
-			e.Stdout,
-			"Usage: fs tour [flags]\n\nStarts a cluster of real processes, stores generated files, injects one failure\nafter another, and reads every acknowledged byte back each time. Takes less than\na minute.\n\n%s",
-			flags.FlagUsagesWrapped(80),
-		)
+		fmt.Fprintf(e.Stdout, "Usage: fs tour [flags]\n\n"+
+			"Starts a cluster of real processes, stores generated files, injects one failure\n"+
+			"after another, and reads every acknowledged byte back each time. Takes less than\n"+
+			"a minute.\n\n%s", flags.FlagUsagesWrapped(80))
 	}
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}
+
 	dir, err := process.MakeClusterDir(*keep, "redoubt-tour-")
 	if err != nil {
 		fmt.Fprintln(e.Stderr, "fs tour:", err)
@@ -52,6 +53,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	if *keep == "" {
 		defer os.RemoveAll(dir)
 	}
+
 	t := &tour{e: e, begun: time.Now()}
 	err = t.run(ctx, dir)
 	if t.c != nil {
@@ -60,6 +62,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	if t.cl != nil {
 		t.cl.Kill()
 	}
+
 	if err != nil && ctx.Err() != nil {
 		return cli.ExitInterrupted
 	}
@@ -71,7 +74,9 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 func (t *tour) run(ctx context.Context, dir string) error {
-	fmt.Fprintf(t.e.Stdout, "This tour starts a cluster of real processes and breaks it. Its directory is\n%s\n", dir)
+	fmt.Fprintf(t.e.Stdout, "This tour starts a cluster of real processes and breaks it. "+
+		"Its directory is\n%s\n", dir)
+
 	steps := []struct {
 		title string
 		run   func(context.Context) error
@@ -85,21 +90,23 @@ func (t *tour) run(ctx context.Context, dir string) error {
 		{"The NameNode dies in the middle of writes", t.killNameNode},
 		{"The active NameNode of an HA cluster dies", t.killActiveNameNode},
 	}
-	for i, s := range steps {
+
+	for i, step := range steps {
 		t.step = i + 1
-		fmt.Fprintf(t.e.Stdout, "\n%d  %s\n", t.step, s.title)
-		if err := s.run(ctx); err != nil {
+		fmt.Fprintf(t.e.Stdout, "\n%d  %s\n", t.step, step.title)
+		if err := step.run(ctx); err != nil {
 			return err
 		}
 		if i == 0 {
-			continue
+			continue // the first step writes no files
 		}
 		if err := t.verifyData(ctx); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(t.e.Stdout, "\nNo acknowledged data was lost. %.0f s in total.\nTo compare the kinds of redundancy, run fs redundancy.\n",
-		time.Since(t.begun).Seconds())
+
+	fmt.Fprintf(t.e.Stdout, "\nNo acknowledged data was lost. %.0f s in total.\n"+
+		"To compare the kinds of redundancy, run fs redundancy.\n", time.Since(t.begun).Seconds())
 	return nil
 }
 
@@ -108,20 +115,21 @@ func (t *tour) printf(format string, args ...any) {
 }
 
 // formatElapsed formats the time since the given instant, in milliseconds or seconds.
-func formatElapsed(from time.Time) string {
-	d := time.Since(from)
-	if d < time.Second {
-		return strconv.FormatInt(d.Milliseconds(), 10) + " ms"
+func formatElapsed(start time.Time) string {
+	elapsed := time.Since(start)
+	if elapsed < time.Second {
+		return strconv.FormatInt(elapsed.Milliseconds(), 10) + " ms"
 	}
-	return strconv.FormatFloat(d.Seconds(), 'f', 1, 64) + " s"
+	return strconv.FormatFloat(elapsed.Seconds(), 'f', 1, 64) + " s"
 }
 
 // verifyData reads back every acknowledged file and prints the result.
 func (t *tour) verifyData(ctx context.Context) error {
-	from := time.Now()
+	start := time.Now()
 	files, bytes, err := t.files.verifyAll(ctx, t.c)
 	if err == nil {
-		t.printf("=> %d files, %s read back in %s: every acknowledged byte is intact", files, cli.FormatShortSize(bytes), formatElapsed(from))
+		t.printf("=> %d files, %s read back in %s: every acknowledged byte is intact",
+			files, cli.FormatShortSize(bytes), formatElapsed(start))
 	}
 	return err
 }
