@@ -100,12 +100,14 @@ func (r *opRun) attackFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	a := &attacker{cfg: r.cfg.WithDefaults(), owner: r.client, victim: f.path}
 	a.cfg.User = attackerName
 	if a.Client, err = client.Open(a.cfg); err != nil {
 		return err
 	}
 	defer closeClients(a.Client)
+
 	for _, i := range r.rng.Perm(len(attacks))[:attacksPerOp] {
 		if attacks[i].onDataNode && !r.w.cfg.BlockTokens {
 			continue
@@ -150,8 +152,8 @@ func locateLastBlock(ctx context.Context, c *client.Client,
 	if err != nil {
 		return nil, err
 	}
-	if b := blocks.Last; b != nil && !b.Corrupt && len(b.Locs) > 0 {
-		return b, nil
+	if block := blocks.Last; block != nil && !block.Corrupt && len(block.Locs) > 0 {
+		return block, nil
 	}
 	return nil, dfs.Errorf(dfs.Unavailable, "the last block of %s has no replica", path)
 }
@@ -159,20 +161,24 @@ func locateLastBlock(ctx context.Context, c *client.Client,
 // reportCorruption reports every replica of a block as corrupt. The NameNode accepts such a report
 // from anyone, so the attack succeeds only if a readable block is then marked as corrupt.
 func (a *attacker) reportCorruption(ctx context.Context) error {
-	b, err := locateLastBlock(ctx, a.owner, a.victim)
+	block, err := locateLastBlock(ctx, a.owner, a.victim)
 	if err != nil {
 		return err
 	}
-	b.Token = nil
-	if err := a.Admin().ReportBadBlocks(ctx, b, b.Locs); err != nil {
+
+	block.Token = nil
+	if err := a.Admin().ReportBadBlocks(ctx, block, block.Locs); err != nil {
 		return err
 	}
 	if err := a.checkMarkedCorrupt(ctx); err != nil {
 		return err
 	}
+
+	// The mark is wrong only if the owner can still read the file.
 	if _, err := observeFile(ctx, a.owner, a.victim, readAll); err != nil {
 		return err
 	}
+
 	// A restarted NameNode may at first have known only of a stale replica.
 	return a.checkMarkedCorrupt(ctx)
 }
@@ -197,15 +203,18 @@ func (a *attacker) callDataNode(ctx context.Context,
 	if err != nil {
 		return err
 	}
-	b, err := locateLastBlock(ctx, a.owner, a.victim)
+	target, err := locateLastBlock(ctx, a.owner, a.victim)
 	if err != nil {
 		return err
 	}
-	ref := datatransfer.BlockRef{PoolID: b.PoolID, Block: b.Block, Token: own.Token}
-	if len(b.Indices) > 0 {
-		ref.ID += dfs.BlockID(b.Indices[0])
+
+	ref := datatransfer.BlockRef{PoolID: target.PoolID, Block: target.Block, Token: own.Token}
+	// In a block group, ask for the internal block that the first DataNode holds.
+	if len(target.Indices) > 0 {
+		ref.ID += dfs.BlockID(target.Indices[0])
 	}
-	conn, err := a.cfg.Dial(ctx, b.Locs[0].Node.TransferAddr())
+
+	conn, err := a.cfg.Dial(ctx, target.Locs[0].Node.TransferAddr())
 	if err != nil {
 		return err
 	}

@@ -64,11 +64,11 @@ func (co *contest) runAndRecordCall(c call, send func(*call) error) (answer, err
 }
 
 // classifyAnswer maps a client call's error to a response that the sequential model can check.
-func classifyAnswer(v verb, err error) answer {
+func classifyAnswer(callVerb verb, err error) answer {
 	switch kind := dfs.ErrorKind(err); {
 	case err == nil:
 		return answerOK
-	case v == verbSync || v == verbClose:
+	case callVerb == verbSync || callVerb == verbClose:
 		return answerUnknown // some of the bytes may have been written
 	case strings.Contains(err.Error(), "deleted concurrently"):
 		return answerUnknown // a retried append, whose first attempt succeeded
@@ -78,7 +78,7 @@ func classifyAnswer(v verb, err error) answer {
 		return answerExists
 	case kind == dfs.BeingCreated || kind == dfs.RecoveryInProgress:
 		return answerOpen
-	case kind == dfs.IllegalArgument && v == verbTruncate:
+	case kind == dfs.IllegalArgument && callVerb == verbTruncate:
 		return answerTooShort
 	}
 	return answerUnknown
@@ -110,25 +110,27 @@ func (co *contest) check() *Violation {
 // calls are linearizable. Verify later reads both paths and repeats the check.
 func (r *opRun) runContest(ctx context.Context) error {
 	dir := r.pickDir()
-	t := &contest{
+	race := &contest{
 		dir:       dir,
 		prefix:    path.Join(dir.Path, contestsDir, r.w.newUniqueName()),
 		blockSize: r.w.cfg.BlockSize,
 		expiry:    time.Now().Add(r.w.cfg.LeaseSoftLimit),
 	}
-	r.setResultPath(dir, t.prefix)
+
+	r.setResultPath(dir, race.prefix)
 	r.w.mu.Lock()
-	r.w.contests = append(r.w.contests, t)
+	r.w.contests = append(r.w.contests, race)
 	r.w.mu.Unlock()
 
 	errs := make([]error, numContestants)
 	var running sync.WaitGroup
 	for i := range numContestants {
-		p := &contestant{contest: t, id: i, rng: rand.New(rand.NewPCG(r.rng.Uint64(), 0))}
-		running.Go(func() { errs[i] = p.createFileAndRunOps(ctx, r.cfg) })
+		racer := &contestant{contest: race, id: i, rng: rand.New(rand.NewPCG(r.rng.Uint64(), 0))}
+		running.Go(func() { errs[i] = racer.createFileAndRunOps(ctx, r.cfg) })
 	}
 	running.Wait()
-	r.w.recordViolation(t.check())
+
+	r.w.recordViolation(race.check())
 	return errors.Join(errs...)
 }
 
@@ -146,6 +148,7 @@ func (co *contestant) createFileAndRunOps(ctx context.Context, cfg client.Config
 		return err
 	}
 	defer closeClients(co.client)
+
 	err = co.write(ctx, verbCreate, 0)
 	for i := 1; i < opsPerContestant && err == nil; i++ {
 		if err = co.sleepRandomly(ctx); err == nil {
@@ -169,59 +172,64 @@ func (co *contestant) sleepRandomly(ctx context.Context) error {
 }
 
 func (co *contestant) runRandomOp(ctx context.Context) error {
-	t := co.contest
-	name := co.rng.IntN(4) / 3 // pick the first path 3 times out of 4
-	c := call{client: co.id, name: name}
+	race := co.contest
+	pathIndex := co.rng.IntN(4) / 3 // pick the first path 3 times out of 4
+	c := call{client: co.id, name: pathIndex}
 	var send func(*call) error
+
 	switch choice := co.rng.IntN(16); {
-	case choice < 5 || choice < 7 && t.dir.Striped:
-		return co.write(ctx, verbAppend, name)
+	case choice < 5 || choice < 7 && race.dir.Striped:
+		return co.write(ctx, verbAppend, pathIndex)
 	case choice < 7:
 		c.verb = verbTruncate
 		c.length = co.rng.IntN(checksumChunk)
 		send = func(c *call) error {
-			_, err := co.client.Truncate(ctx, t.path(name), int64(c.length))
+			_, err := co.client.Truncate(ctx, race.path(pathIndex), int64(c.length))
 			return err
 		}
 	case choice == 7:
-		return co.write(ctx, verbCreate, name)
+		return co.write(ctx, verbCreate, pathIndex)
 	case choice == 8:
-		return co.write(ctx, verbOverwrite, name)
+		return co.write(ctx, verbOverwrite, pathIndex)
 	case choice == 9:
 		c.verb = verbRename
 		send = func(*call) error {
 			opt := client.RenameOptions{Overwrite: true}
-			return co.client.Rename(ctx, t.path(name), t.path(1-name), opt)
+			return co.client.Rename(ctx, race.path(pathIndex), race.path(1-pathIndex), opt)
 		}
 	case choice == 10:
 		c.verb = verbDelete
-		send = func(*call) error { return deletePath(ctx, co.client, t.path(name)) }
+		send = func(*call) error { return deletePath(ctx, co.client, race.path(pathIndex)) }
 	case choice < 13:
-		t.markLeasesRevocable()
-		_, _ = co.client.RecoverLease(ctx, t.path(name)) // only its effect on other calls matters
+		race.markLeasesRevocable()
+		_, _ = co.client.RecoverLease(ctx, race.path(pathIndex)) // only its effect on other calls matters
 		return nil
 	default:
-		return co.queryClosedAndLength(ctx, name)
+		return co.queryClosedAndLength(ctx, pathIndex)
 	}
-	_, err := t.runAndRecordCall(c, send)
+
+	_, err := race.runAndRecordCall(c, send)
 	return err
 }
 
 // queryClosedAndLength asks whether a file is closed, and then for its length.
 func (co *contestant) queryClosedAndLength(ctx context.Context, pathIndex int) error {
-	t := co.contest
-	_, err := t.runAndRecordCall(call{client: co.id, verb: verbIsClosed, name: pathIndex}, func(*call) error {
-		closed, err := co.client.IsFileClosed(ctx, t.path(pathIndex))
+	race := co.contest
+	isClosedCall := call{client: co.id, verb: verbIsClosed, name: pathIndex}
+	_, err := race.runAndRecordCall(isClosedCall, func(*call) error {
+		closed, err := co.client.IsFileClosed(ctx, race.path(pathIndex))
 		if err == nil && !closed {
-			return dfs.Errorf(dfs.BeingCreated, "%s is open", t.path(pathIndex))
+			return dfs.Errorf(dfs.BeingCreated, "%s is open", race.path(pathIndex))
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	_, err = t.runAndRecordCall(call{client: co.id, verb: verbStat, name: pathIndex}, func(c *call) error {
-		status, err := co.client.Stat(ctx, t.path(pathIndex))
+
+	statCall := call{client: co.id, verb: verbStat, name: pathIndex}
+	_, err = race.runAndRecordCall(statCall, func(c *call) error {
+		status, err := co.client.Stat(ctx, race.path(pathIndex))
 		if err == nil {
 			c.length = int(status.Length)
 		}
@@ -233,57 +241,66 @@ func (co *contestant) queryClosedAndLength(ctx context.Context, pathIndex int) e
 // write creates, overwrites or appends to a file, depending on openVerb. If the open succeeds, it
 // writes and syncs some bytes, then writes more and closes the file. Both steps need the lease.
 func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) error {
-	t := co.contest
-	data := generateData(co.rng, t.prefix, 2+co.rng.IntN(2*checksumChunk))
-	open := call{client: co.id, verb: openVerb, name: pathIndex, lease: t.nextLeaseNumber(), data: string(data)}
-	var w *client.Writer
-	got, err := t.runAndRecordCall(open, func(c *call) (err error) {
-		if w, err = co.open(ctx, openVerb, t.path(pathIndex)); err == nil {
-			c.length = int(w.Size())
+	race := co.contest
+	data := generateData(co.rng, race.prefix, 2+co.rng.IntN(2*checksumChunk))
+	open := call{
+		client: co.id,
+		verb:   openVerb,
+		name:   pathIndex,
+		lease:  race.nextLeaseNumber(),
+		data:   string(data),
+	}
+
+	var out *client.Writer
+	got, err := race.runAndRecordCall(open, func(c *call) (err error) {
+		if out, err = co.open(ctx, openVerb, race.path(pathIndex)); err == nil {
+			c.length = int(out.Size())
 		}
 		return err
 	})
 	if got != answerOK {
 		return err
 	}
-	defer func() { _ = w.Abort() }() // Abort never fails
+	defer func() { _ = out.Abort() }() // Abort never fails
 
-	step := func(v verb, data []byte, end func() error) error {
-		c := call{client: co.id, verb: v, name: pathIndex, lease: open.lease}
-		c.length = int(w.Size()) + len(data)
-		_, err := t.runAndRecordCall(c, func(*call) error {
-			if _, err := w.Write(data); err != nil {
+	writeAndFinish := func(callVerb verb, data []byte, finish func() error) error {
+		c := call{client: co.id, verb: callVerb, name: pathIndex, lease: open.lease}
+		c.length = int(out.Size()) + len(data)
+		_, err := race.runAndRecordCall(c, func(*call) error {
+			if _, err := out.Write(data); err != nil {
 				return err
 			}
-			return end()
+			return finish()
 		})
 		if err != nil {
 			return errWriteFailed
 		}
 		return nil
 	}
-	if !t.dir.Striped {
+
+	// A striped file cannot be synced, so all its data goes with the close.
+	if !race.dir.Striped {
 		half := len(data) / 2
-		err = step(verbSync, data[:half], func() error { return w.Sync(false) })
+		err = writeAndFinish(verbSync, data[:half], func() error { return out.Sync(false) })
 		data = data[half:]
 	}
 	if err == nil {
 		err = co.sleepRandomly(ctx)
 	}
 	if err == nil {
-		err = step(verbClose, data, w.Close)
+		err = writeAndFinish(verbClose, data, out.Close)
 	}
 	return err
 }
 
-func (co *contestant) open(ctx context.Context, v verb, path string) (*client.Writer, error) {
-	t := co.contest
-	if v == verbAppend {
-		return co.client.Append(ctx, path, client.AppendOptions{NewBlock: t.dir.Striped})
+func (co *contestant) open(ctx context.Context, callVerb verb, path string) (*client.Writer, error) {
+	race := co.contest
+	if callVerb == verbAppend {
+		return co.client.Append(ctx, path, client.AppendOptions{NewBlock: race.dir.Striped})
 	}
 	return co.client.Create(ctx, path, client.CreateOptions{
-		Overwrite:   v == verbOverwrite,
-		Replication: uint16(t.dir.Replication),
-		BlockSize:   t.blockSize,
+		Overwrite:   callVerb == verbOverwrite,
+		Replication: uint16(race.dir.Replication),
+		BlockSize:   race.blockSize,
 	})
 }

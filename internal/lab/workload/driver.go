@@ -33,6 +33,7 @@ func (w *Workload) StartDriver(ctx context.Context, seed uint64, clients int,
 			weighted = append(weighted, kind)
 		}
 	}
+
 	d := &Driver{}
 	ctx, d.cancel = context.WithCancel(ctx)
 	for i := range clients {

@@ -103,6 +103,8 @@ func (m *sequentialModel) unlink(f *modelFile) {
 // with an unknown outcome counts as successful; ordering it last covers the case that it failed.
 func (m *sequentialModel) apply(c *call) bool {
 	f := &m.files[c.name]
+
+	// A refused call changes nothing. The state must only explain the refusal.
 	switch c.answer {
 	case answerNotFound:
 		return !f.exists
@@ -113,6 +115,7 @@ func (m *sequentialModel) apply(c *call) bool {
 	case answerTooShort:
 		return f.exists && f.minLength < c.length
 	}
+
 	switch c.verb {
 	case verbCreate, verbOverwrite:
 		if f.exists && c.verb == verbCreate {
@@ -124,6 +127,8 @@ func (m *sequentialModel) apply(c *call) bool {
 	case verbSync, verbClose:
 		return m.applyWrite(c)
 	}
+
+	// All other calls need an existing file.
 	if !f.exists {
 		return false
 	}
@@ -184,6 +189,8 @@ func (m *sequentialModel) applyWrite(c *call) bool {
 		f.minLength = c.length
 		return true
 	}
+
+	// No file has the lease. A sync may still succeed if its file was deleted.
 	return c.verb == verbSync && m.unlinked&(1<<c.lease) != 0
 }
 
@@ -214,6 +221,7 @@ func checkHistory(path string, calls []call) *Violation {
 	if porcupine.CheckOperations(contestModel, history) {
 		return nil
 	}
+
 	var text strings.Builder
 	byBegin := func(a, b call) int { return cmp.Compare(a.begin, b.begin) }
 	for _, c := range slices.SortedFunc(slices.Values(calls), byBegin) {

@@ -14,9 +14,9 @@ import (
 // applyChange runs a namespace operation by calling send, and records its outcome in the oracle.
 // updates lists the state that each affected file has if the operation succeeds.
 func (r *opRun) applyChange(send func() error, updates ...fileUpdate) error {
-	c := r.w.oracle.beginChange(updates...)
+	change := r.w.oracle.beginChange(updates...)
 	err := send()
-	r.w.oracle.endChange(c, classifyError(err))
+	r.w.oracle.endChange(change, classifyError(err))
 	r.w.reportExistenceError(updates[0].file.path, err)
 	return err
 }
@@ -44,6 +44,7 @@ func (r *opRun) renameFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var dst *file
 	if r.rng.IntN(3) == 0 {
 		dst = r.claimFile(func(f *file) bool { return f.dir == src.dir })
@@ -51,6 +52,7 @@ func (r *opRun) renameFile(ctx context.Context) error {
 	if dst == nil {
 		dst = r.claimNewFile(src.dir)
 	}
+
 	dst.replicationUnknown = dst.replicationUnknown || src.replicationUnknown
 	opt := client.RenameOptions{Overwrite: dst.state.exists}
 	rename := func() error { return r.client.Rename(ctx, src.path, dst.path, opt) }
@@ -60,6 +62,7 @@ func (r *opRun) renameFile(ctx context.Context) error {
 		abandonWriter(src)
 		return err
 	}
+
 	dst.writer = src.writer // an open writer stays valid across a rename
 	src.writer = nil
 	return nil
@@ -76,6 +79,7 @@ func (r *opRun) concatFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	joined := target.state.closedWithContent(slices.Concat(target.state.data, src.state.data))
 	concat := func() error { return r.client.Concat(ctx, target.path, []string{src.path}) }
 	return r.applyChange(concat, fileUpdate{target, joined}, fileUpdate{file: src})
@@ -90,6 +94,7 @@ func (r *opRun) setReplication(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	factor := f.dir.Replication + r.rng.IntN(f.dir.MaxReplication-f.dir.Replication+1)
 	_, err = r.client.SetReplication(ctx, f.path, uint16(factor))
 	r.w.reportExistenceError(f.path, err)
@@ -97,9 +102,10 @@ func (r *opRun) setReplication(ctx context.Context) error {
 		f.replicationUnknown = true
 		return err
 	}
-	s := f.state
-	s.replication = factor
-	r.w.oracle.setState(f, s)
+
+	updated := f.state
+	updated.replication = factor
+	r.w.oracle.setState(f, updated)
 	return nil
 }
 
@@ -110,10 +116,12 @@ func (r *opRun) truncateFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	length := r.rng.IntN(len(f.state.data))
 	if r.rng.IntN(5) == 0 {
 		length -= length % int(r.w.cfg.BlockSize)
 	}
+
 	// Readers may see the old end of the last block until the DataNodes have truncated it.
 	after := f.state
 	after.synced = length
@@ -126,6 +134,7 @@ func (r *opRun) truncateFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, r.w.cfg.RecoveryTimeout)
 	defer cancel()
 	return r.w.awaitRecovery(ctx, r.client, f, r.client.IsFileClosed)
@@ -139,14 +148,17 @@ func (r *opRun) recoverLease(ctx context.Context) error {
 			return err
 		}
 	}
+
 	waitCtx, cancel := context.WithTimeout(ctx, r.w.cfg.RecoveryTimeout)
 	defer cancel()
 	if err := r.w.awaitRecovery(waitCtx, r.client, f, r.client.RecoverLease); err != nil {
 		return err
 	}
+
 	if f.writer == nil {
 		return nil
 	}
+
 	// The old writer is still alive, and must have been fenced.
 	defer abandonWriter(f)
 	end := r.pickFlushMode(f)
@@ -175,9 +187,10 @@ func (w *Workload) awaitRecovery(ctx context.Context, c *client.Client, f *file,
 		w.reportExistenceError(f.path, err)
 		return err
 	}
-	if v := w.oracle.recordRecovery(f, int(status.Length)); v != nil {
-		w.recordViolation(v)
-		return v
+
+	if violation := w.oracle.recordRecovery(f, int(status.Length)); violation != nil {
+		w.recordViolation(violation)
+		return violation
 	}
 	return nil
 }
@@ -185,7 +198,8 @@ func (w *Workload) awaitRecovery(ctx context.Context, c *client.Client, f *file,
 // awaitClosed polls until the file at path is closed.
 func awaitClosed(ctx context.Context, path string, poll pollFunc) error {
 	for delay := minPollDelay; ; delay = min(2*delay, maxPollDelay) {
-		if closed, err := poll(ctx, path); closed || err != nil {
+		closed, err := poll(ctx, path)
+		if closed || err != nil {
 			return err
 		}
 		if backoff.Sleep(ctx, delay) != nil {
@@ -215,10 +229,12 @@ func (r *opRun) createSnapshot(ctx context.Context) error {
 	if len(copies) >= maxSnapshotCopies {
 		return r.deleteSnapshot(ctx)
 	}
+
 	f, err := r.claimOrCreateFile(ctx, isClosed)
 	if err != nil {
 		return err
 	}
+
 	dir := f.dir
 	root := path.Join(dir.Path, filesDir)
 	name := r.w.newUniqueName()
@@ -234,6 +250,7 @@ func (r *opRun) createSnapshot(ctx context.Context) error {
 		}
 		f = r.claimFile(func(f *file) bool { return f.dir == dir && isClosed(f) })
 	}
+
 	return r.applyChange(func() error {
 		_, err := r.client.CreateSnapshot(ctx, root, name)
 		return err
@@ -245,6 +262,7 @@ func (r *opRun) deleteSnapshot(ctx context.Context) error {
 	if files == nil {
 		return errNoFile
 	}
+
 	var updates []fileUpdate
 	for _, f := range files {
 		updates = append(updates, fileUpdate{file: r.addClaim(f)})

@@ -137,10 +137,11 @@ func (r *opRun) addClaim(f *file) *file {
 
 // claimNewFile reserves an unused path in dir for this operation.
 func (r *opRun) claimNewFile(dir *Dir) *file {
-	return r.addClaim(r.w.oracle.claimNewPath(dir, path.Join(dir.Path, filesDir, r.w.newUniqueName()), ""))
+	name := path.Join(dir.Path, filesDir, r.w.newUniqueName())
+	return r.addClaim(r.w.oracle.claimNewPath(dir, name, ""))
 }
 
-// claimFile reserves for this operation a random file, outside snapshots, for which suits returns
+// claimFile reserves for this operation a random file, outside snapshots, for which match returns
 // true. It returns nil if there is none.
 func (r *opRun) claimFile(match func(*file) bool) *file {
 	f := r.w.oracle.claimRandomFile(r.rng, func(f *file) bool { return f.snapshot == "" && match(f) })
@@ -156,9 +157,11 @@ func (r *opRun) claimOrCreateFile(ctx context.Context, match func(*file) bool) (
 	if f := r.claimFile(match); f != nil {
 		return f, nil
 	}
+
 	for _, i := range r.rng.Perm(len(r.w.cfg.Dirs)) {
 		dir := &r.w.cfg.Dirs[i]
-		if match(&file{dir: dir, state: state{}.closedWithContent([]byte{0})}) {
+		sample := &file{dir: dir, state: state{}.closedWithContent([]byte{0})}
+		if match(sample) {
 			f := r.claimNewFile(dir)
 			return f, r.writeNewFile(ctx, f, max(1, r.pickWriteSize(dir)))
 		}
@@ -177,22 +180,23 @@ const checksumChunk = 512
 
 // pickWriteSize returns a number of bytes to write. It favors the boundaries of chunks and blocks.
 func (r *opRun) pickWriteSize(dir *Dir) int {
-	block := int(r.w.cfg.BlockSize)
-	blocks := 3
+	blockSize := int(r.w.cfg.BlockSize)
+	maxBlocks := 3
 	if dir.Striped {
-		blocks = 7 // a block group holds several blocks of data
+		maxBlocks = 7 // a block group holds several blocks of data
 	}
+
 	switch r.rng.IntN(8) {
 	case 0:
 		return max(0, checksumChunk*r.rng.IntN(4)+r.rng.IntN(3)-1)
 	case 1:
-		return block*(1+r.rng.IntN(blocks)) + r.rng.IntN(3) - 1
+		return blockSize*(1+r.rng.IntN(maxBlocks)) + r.rng.IntN(3) - 1
 	case 2, 3:
 		return 1 + r.rng.IntN(checksumChunk)
 	case 4, 5:
-		return 1 + r.rng.IntN(block)
+		return 1 + r.rng.IntN(blockSize)
 	}
-	return 1 + r.rng.IntN(blocks*block)
+	return 1 + r.rng.IntN(maxBlocks*blockSize)
 }
 
 // generateData returns n random bytes. Different labels produce different bytes even from the same

@@ -93,6 +93,7 @@ func (s state) check(path string, seen observation, minLength int) *Violation {
 	case seen.offset+len(seen.data) > seen.size:
 		return newViolation(Wrong, path, "a read returned bytes beyond its size of %d", seen.size)
 	}
+
 	if want := s.data[seen.offset:]; !bytes.HasPrefix(want, seen.data) {
 		i := 0
 		for seen.data[i] == want[i] {
@@ -101,6 +102,7 @@ func (s state) check(path string, seen observation, minLength int) *Violation {
 		return newViolation(Wrong, path, "byte %d of %d is %#02x, not %#02x",
 			seen.offset+i, seen.size, seen.data[i], want[i])
 	}
+
 	if seen.size < minLength {
 		return newViolation(Lost, path, "has %d bytes; %d were acknowledged", seen.size, minLength)
 	}
@@ -119,7 +121,7 @@ type file struct {
 	// replicationUnknown is set if a failed call may still change the replication factor.
 	replicationUnknown bool
 	claimed            bool
-	pending            *namespaceChange // namespaceChange that is in flight or has an unknown outcome, or nil
+	pending            *namespaceChange // change that is in flight or has an unknown outcome, or nil
 	reads              []*activeRead    // reads in progress
 	// earlierReads are the reads that overlapped the file's last change. The next change must wait
 	// for them, because in HDFS a read that spans a truncate and an append can mix both contents.
@@ -195,10 +197,11 @@ func (o *oracle) claimNewPath(dir *Dir, path, snapshot string) *file {
 	return f
 }
 
-// claimRandomFile reserves and returns a file for which suits returns true, or nil if none is free.
+// claimRandomFile reserves and returns a file for which match returns true, or nil if none is free.
 func (o *oracle) claimRandomFile(rng *rand.Rand, match func(*file) bool) *file {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	var candidates []*file
 	for _, f := range o.files {
 		if f.isClaimable() && match(f) {
@@ -208,6 +211,7 @@ func (o *oracle) claimRandomFile(rng *rand.Rand, match func(*file) bool) *file {
 	if len(candidates) == 0 {
 		return nil
 	}
+
 	f := candidates[rng.IntN(len(candidates))]
 	f.claimed = true
 	return f
@@ -219,6 +223,7 @@ func (o *oracle) claimSnapshot(rng *rand.Rand) []*file {
 	if first == nil {
 		return nil
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	files := []*file{first}
@@ -227,6 +232,8 @@ func (o *oracle) claimSnapshot(rng *rand.Rand) []*file {
 			files = append(files, f)
 		}
 	}
+
+	// Claim all of the files or none.
 	if slices.ContainsFunc(files[1:], func(f *file) bool { return !f.isClaimable() }) {
 		first.claimed = false
 		return nil
@@ -269,12 +276,14 @@ func (o *oracle) listFiles() []*file {
 func (o *oracle) pickToRead(rng *rand.Rand) *file {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	if len(o.removed) > 0 && rng.IntN(10) == 0 {
 		return o.removed[rng.IntN(len(o.removed))]
 	}
 	if len(o.files) == 0 {
 		return nil
 	}
+
 	// Favor files that are being changed: draw again if the first pick is idle.
 	if f := o.files[rng.IntN(len(o.files))]; f.claimed || f.state.open {
 		return f
@@ -295,16 +304,18 @@ func (o *oracle) setState(f *file, s state) {
 func (o *oracle) recordRecovery(f *file, length int) *Violation {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	s := f.state
-	if s.truncating {
-		s.data = s.data[:s.synced]
+
+	expected := f.state
+	if expected.truncating {
+		expected.data = expected.data[:expected.synced]
 	}
 	seen := observation{exists: true, size: length}
-	if v := s.check(f.path, seen, s.minLength(o.powerLosses)); v != nil {
-		v.Detail = "once closed, it " + v.Detail
-		return v
+	if violation := expected.check(f.path, seen, expected.minLength(o.powerLosses)); violation != nil {
+		violation.Detail = "once closed, it " + violation.Detail
+		return violation
 	}
-	f.state = s.closedWithContent(s.data[:length])
+
+	f.state = expected.closedWithContent(expected.data[:length])
 	f.allowStateInReads(f.state)
 	f.earlierReads = slices.Clone(f.reads)
 	return nil
@@ -327,45 +338,46 @@ func (o *oracle) countPowerLosses() int {
 func (o *oracle) beginChange(updates ...fileUpdate) *namespaceChange {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	c := &namespaceChange{updates: updates}
-	for _, u := range updates {
-		u.file.pending = c
-		for _, r := range u.file.reads {
-			r.recordConcurrentChange(c)
+
+	change := &namespaceChange{updates: updates}
+	for _, update := range updates {
+		update.file.pending = change
+		for _, read := range update.file.reads {
+			read.recordConcurrentChange(change)
 		}
 	}
-	return c
+	return change
 }
 
 // endChange commits or discards a namespace change, or leaves it pending if its outcome is unknown.
-func (o *oracle) endChange(c *namespaceChange, outcome Outcome) {
+func (o *oracle) endChange(change *namespaceChange, outcome Outcome) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch outcome {
 	case OK:
-		c.commit()
+		change.commit()
 	case Refused:
-		c.discard()
+		change.discard()
 	default:
-		c.unknown = true
+		change.unknown = true
 	}
 }
 
 func (c *namespaceChange) commit() {
 	var reads []*activeRead
-	for _, u := range c.updates {
-		reads = append(reads, u.file.reads...)
+	for _, update := range c.updates {
+		reads = append(reads, update.file.reads...)
 	}
-	for _, u := range c.updates {
-		u.file.state = u.after
-		u.file.pending = nil
-		u.file.earlierReads = reads
+	for _, update := range c.updates {
+		update.file.state = update.after
+		update.file.pending = nil
+		update.file.earlierReads = reads
 	}
 }
 
 func (c *namespaceChange) discard() {
-	for _, u := range c.updates {
-		u.file.pending = nil
+	for _, update := range c.updates {
+		update.file.pending = nil
 	}
 }
 
@@ -402,36 +414,39 @@ func (f *file) beginRead() *activeRead {
 	return r
 }
 
-// endRead ends r and returns a violation if the observation matches no state that the file may have
-// had during the read. A nil observation is not checked.
-func (o *oracle) endRead(r *activeRead, seen *observation) *Violation {
+// endRead ends a read and returns a violation if the observation matches no state that the file may
+// have had during the read. A nil observation is not checked.
+func (o *oracle) endRead(read *activeRead, seen *observation) *Violation {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	f := r.file
-	r.done = true
-	f.reads = slices.DeleteFunc(f.reads, func(other *activeRead) bool { return other == r })
+
+	f := read.file
+	read.done = true
+	f.reads = slices.DeleteFunc(f.reads, func(other *activeRead) bool { return other == read })
 	if seen == nil {
 		return nil
 	}
+
 	var first *Violation
-	for i, s := range r.allowed {
-		v := s.check(f.path, *seen, s.minLength(o.powerLosses))
-		if v == nil {
+	for i, allowed := range read.allowed {
+		violation := allowed.check(f.path, *seen, allowed.minLength(o.powerLosses))
+		if violation == nil {
 			// If the read matches only the state after the pending change, that change took effect.
-			if c := f.pending; c != nil && c.unknown && i == len(r.allowed)-1 {
-				c.commit()
+			if change := f.pending; change != nil && change.unknown && i == len(read.allowed)-1 {
+				change.commit()
 				o.pruneRemovedFilesLocked()
 			}
 			return nil
 		}
 		if first == nil || first.Class == NotLinearizable { // prefer a state in which f exists
-			first = v
+			first = violation
 		}
 	}
+
 	// As in HDFS, if an open file is deleted between a reader's calls to the NameNode and to the
 	// DataNodes, the reader treats the last block as empty.
 	holdsPrefix := func(s state) bool { return s.open && s.check(f.path, *seen, 0) == nil }
-	if r.mayBeDeleted && slices.ContainsFunc(r.allowed, holdsPrefix) {
+	if read.mayBeDeleted && slices.ContainsFunc(read.allowed, holdsPrefix) {
 		return nil
 	}
 	return first

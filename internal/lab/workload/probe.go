@@ -21,31 +21,34 @@ func (r *opRun) probeForStaleReads(ctx context.Context) error {
 	if err := r.openClientPerNameNode(); err != nil {
 		return err
 	}
+
 	dir := r.pickDir()
 	marker := path.Join(dir.Path, markersDir, r.w.newUniqueName())
 	r.setResultPath(dir, marker)
 	if err := r.w.createMarkerDir(ctx, r.client, marker); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
+
 	var probes sync.WaitGroup
-	for _, c := range r.pinned {
+	for _, pinned := range r.pinned {
 		choice := r.rng.IntN(4)
 		child := path.Join(marker, r.w.newUniqueName())
 		probes.Go(func() {
 			var err error
 			switch choice {
 			case 0, 1:
-				_, err = c.Stat(ctx, marker)
+				_, err = pinned.Stat(ctx, marker)
 			case 2:
-				_, err = c.List(ctx, marker)
+				_, err = pinned.List(ctx, marker)
 			case 3:
-				err = r.w.createMarkerDir(ctx, c, child)
+				err = r.w.createMarkerDir(ctx, pinned, child)
 			}
 			if dfs.Is(err, dfs.NotFound) {
 				r.w.recordViolation(newViolation(NotLinearizable, marker,
-					"NameNode %s denies its acknowledged creation: %v", c.NameNodes()[0], err))
+					"NameNode %s denies its acknowledged creation: %v", pinned.NameNodes()[0], err))
 			}
 		})
 	}

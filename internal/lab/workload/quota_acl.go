@@ -27,12 +27,14 @@ func (r *opRun) createRestrictedDir(ctx context.Context) error {
 	if err := r.w.createMarkerDir(ctx, r.client, name); err != nil {
 		return err
 	}
+
 	if err := r.client.ModifyACL(ctx, name, []dfs.ACLEntry{readerACLEntry}); err != nil {
 		return err
 	}
 	if err := r.client.Admin().SetQuota(ctx, name, 1, largeSpaceQuota); err != nil {
 		return err
 	}
+
 	r.w.mu.Lock()
 	defer r.w.mu.Unlock()
 	r.w.restricted = append(r.w.restricted, name)
@@ -49,6 +51,7 @@ func (v *verifier) verifyRestrictedDir(ctx context.Context, dir string) {
 		if !slices.Contains(acl.Entries, readerACLEntry) {
 			v.w.recordViolation(newViolation(Lost, dir, "has the ACL %v", acl.Entries))
 		}
+
 		err = v.client.Mkdirs(ctx, path.Join(dir, "child"), client.MkdirsOptions{NoParents: true})
 		if err == nil {
 			v.w.recordViolation(newViolation(Lost, dir, "its quota is not enforced"))

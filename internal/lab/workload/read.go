@@ -32,6 +32,7 @@ func observeFile(ctx context.Context, c *client.Client, path string,
 		return nil, err
 	}
 	defer f.Close()
+
 	seen := &observation{exists: true, size: int(f.Size())}
 	seen.offset, seen.data, err = read(f)
 	return seen, err
@@ -40,9 +41,9 @@ func observeFile(ctx context.Context, c *client.Client, path string,
 // readAndCheck reads f and reports a violation if the result matches none of f's possible states.
 func (w *Workload) readAndCheck(ctx context.Context, c *client.Client, f *file,
 	read readFunc) error {
-	r := w.oracle.beginRead(f)
+	active := w.oracle.beginRead(f)
 	seen, err := observeFile(ctx, c, f.path, read)
-	w.recordViolation(w.oracle.endRead(r, seen))
+	w.recordViolation(w.oracle.endRead(active, seen))
 	if seen != nil {
 		w.addByteCounts(0, len(seen.data))
 	}
@@ -84,6 +85,7 @@ func (r *opRun) readRange(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return r.w.readAndCheck(ctx, r.client, f, func(in *client.File) (int, []byte, error) {
 		size := int(in.Size())
 		if size == 0 {
@@ -105,7 +107,9 @@ func (r *opRun) checkFileChecksum(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if want := crc32.Checksum(f.state.data, protocol.Castagnoli); binary.BigEndian.Uint32(sum.Value) != want {
+
+	want := crc32.Checksum(f.state.data, protocol.Castagnoli)
+	if binary.BigEndian.Uint32(sum.Value) != want {
 		r.w.recordViolation(newViolation(Wrong, f.path, "has the CRC %x, not %08x", sum.Value, want))
 	}
 	return nil

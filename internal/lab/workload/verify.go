@@ -38,11 +38,11 @@ func (w *Workload) VerifyReadable(ctx context.Context) []Violation {
 
 func (w *Workload) runVerifier(ctx context.Context,
 	verify func(*verifier, context.Context)) []Violation {
-	s, err := w.acquireSession(ctx, adminClient)
+	admin, err := w.acquireSession(ctx, adminClient)
 	if err == nil {
-		v := &verifier{w: w, client: s.client, deadline: time.Now().Add(w.cfg.Timeout)}
+		v := &verifier{w: w, client: admin.client, deadline: time.Now().Add(w.cfg.Timeout)}
 		verify(v, ctx)
-		s.release()
+		admin.release()
 		err = ctx.Err()
 	}
 	if err != nil {
@@ -62,12 +62,14 @@ func (v *verifier) readAcknowledgedFiles(ctx context.Context) {
 
 func (v *verifier) verifyAll(ctx context.Context) {
 	// No file can be checked until a NameNode responds.
-	if !v.retryUntilDeadline(ctx, Stuck, "/", func(ctx context.Context) error {
+	responds := v.retryUntilDeadline(ctx, Stuck, "/", func(ctx context.Context) error {
 		_, err := v.client.Stat(ctx, "/")
 		return err
-	}) {
+	})
+	if !responds {
 		return
 	}
+
 	// Resolve each operation with an unknown outcome: it took effect if any of its files shows the
 	// new state. Checking all files afterward then verifies that it was atomic.
 	uncertain := v.w.oracle.listUncertainFiles()
@@ -75,9 +77,10 @@ func (v *verifier) verifyAll(ctx context.Context) {
 	for _, f := range uncertain {
 		v.w.oracle.discardPendingChange(f)
 	}
+
 	files := v.w.oracle.listFiles()
 	forEachParallel(files, func(f *file) { v.verifyFile(ctx, f) })
-	forEachParallel(v.w.contests, func(t *contest) { v.verifyContest(ctx, t) })
+	forEachParallel(v.w.contests, func(race *contest) { v.verifyContest(ctx, race) })
 	v.w.contests = nil // fully checked; a later Verify skips them
 	forEachParallel(v.w.markers, func(marker string) { v.verifyMarkerDirExists(ctx, marker) })
 	forEachParallel(v.w.restricted, func(dir string) { v.verifyRestrictedDir(ctx, dir) })
@@ -105,14 +108,15 @@ func forEachParallel[T any](items []T, fn func(T)) {
 func (v *verifier) retryUntilDeadline(ctx context.Context, class Class, path string,
 	try func(context.Context) error) bool {
 	for {
-		last := !time.Now().Before(v.deadline)
+		isLastTry := !time.Now().Before(v.deadline)
 		tryCtx, cancel := context.WithTimeout(ctx, v.w.cfg.Timeout)
 		err := try(tryCtx)
 		cancel()
+
 		switch {
 		case err == nil:
 			return true
-		case last && ctx.Err() == nil:
+		case isLastTry && ctx.Err() == nil:
 			v.w.recordViolation(newViolation(class, path, "after the faults: %v", err))
 			return false
 		case backoff.Sleep(ctx, maxPollDelay) != nil:
@@ -147,6 +151,7 @@ func (v *verifier) resolveUnknownOutcome(ctx context.Context, f *file) {
 // verifyFile checks the contents and attributes of a file that must exist.
 func (v *verifier) verifyFile(ctx context.Context, f *file) {
 	closed := f.snapshot != "" || v.recoverLease(ctx, f.path)
+
 	v.retryUntilDeadline(ctx, Stuck, f.path, func(ctx context.Context) error {
 		status, err := v.client.Stat(ctx, f.path)
 		if dfs.Is(err, dfs.NotFound) {
@@ -155,6 +160,7 @@ func (v *verifier) verifyFile(ctx context.Context, f *file) {
 		if err != nil {
 			return err
 		}
+
 		want := f.state.replication
 		if want != 0 && !f.replicationUnknown && int(status.Replication) != want {
 			v.w.recordViolation(newViolation(Lost, f.path, "has replication %d; %d was acknowledged",
@@ -165,36 +171,39 @@ func (v *verifier) verifyFile(ctx context.Context, f *file) {
 		}
 		return nil
 	})
+
 	v.retryUntilDeadline(ctx, Lost, f.path, func(ctx context.Context) error {
 		return v.w.readAllAndCheck(ctx, v.client, f)
 	})
 }
 
-// verifyContest reads both paths that t's clients raced on, and checks that these reads and the
-// earlier calls are linearizable.
-func (v *verifier) verifyContest(ctx context.Context, t *contest) {
-	t.markLeasesRevocable()
-	for name := range len(sequentialModel{}.files) {
-		if !v.recoverLease(ctx, t.path(name)) {
+// verifyContest reads both paths of a contest, and checks that these reads and the earlier calls
+// are linearizable.
+func (v *verifier) verifyContest(ctx context.Context, race *contest) {
+	race.markLeasesRevocable()
+	for pathIndex := range len(sequentialModel{}.files) {
+		if !v.recoverLease(ctx, race.path(pathIndex)) {
 			continue
 		}
-		v.retryUntilDeadline(ctx, Lost, t.path(name), func(ctx context.Context) error {
-			seen, err := observeFile(ctx, v.client, t.path(name), readAll)
+		v.retryUntilDeadline(ctx, Lost, race.path(pathIndex), func(ctx context.Context) error {
+			seen, err := observeFile(ctx, v.client, race.path(pathIndex), readAll)
 			if err != nil {
 				return err
 			}
+
 			// Nothing else is running, so the read can enter the history after it has ended.
-			c := call{client: numContestants, verb: verbRead, name: name, data: string(seen.data)}
-			_, err = t.runAndRecordCall(c, func(*call) error {
+			c := call{client: numContestants, verb: verbRead, name: pathIndex, data: string(seen.data)}
+			_, err = race.runAndRecordCall(c, func(*call) error {
 				if !seen.exists {
-					return dfs.Errorf(dfs.NotFound, "%s does not exist", t.path(name))
+					return dfs.Errorf(dfs.NotFound, "%s does not exist", race.path(pathIndex))
 				}
 				return nil
 			})
 			return err
 		})
 	}
-	v.w.recordViolation(t.check())
+
+	v.w.recordViolation(race.check())
 }
 
 func (v *verifier) verifyMarkerDirExists(ctx context.Context, marker string) {
@@ -215,6 +224,7 @@ func (v *verifier) verifyListing(ctx context.Context, dir string, files []*file)
 			v.w.recordViolation(newViolation(NotLinearizable, path, "exists, but should not"))
 		}
 	}
+
 	v.retryUntilDeadline(ctx, Stuck, dir, func(ctx context.Context) error {
 		entries, err := v.client.List(ctx, dir)
 		if err != nil {
@@ -224,6 +234,7 @@ func (v *verifier) verifyListing(ctx context.Context, dir string, files []*file)
 			name := path.Join(dir, entry.Name)
 			expect(name, func(f *file) bool { return f.path == name })
 		}
+
 		snapshots, err := v.client.Snapshots(ctx, dir)
 		for _, snapshot := range snapshots {
 			name := snapshot.Status.Name

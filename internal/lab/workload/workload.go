@@ -109,13 +109,14 @@ func (w *Workload) Setup(ctx context.Context) error {
 	if len(w.cfg.Dirs) == 0 || w.cfg.BlockSize <= 0 {
 		return errors.New("workload: Config needs Dirs and a BlockSize")
 	}
-	s, err := w.acquireSession(ctx, adminClient)
+
+	admin, err := w.acquireSession(ctx, adminClient)
 	if err != nil {
 		return err
 	}
-	defer s.release()
+	defer admin.release()
 	for _, dir := range w.cfg.Dirs {
-		if err := createSubdirs(ctx, s.client, dir.Path); err != nil {
+		if err := createSubdirs(ctx, admin.client, dir.Path); err != nil {
 			return fmt.Errorf("workload: set up %s: %w", dir.Path, err)
 		}
 	}
@@ -128,6 +129,7 @@ func createSubdirs(ctx context.Context, c *client.Client, dir string) error {
 			return err
 		}
 	}
+
 	if err := c.SetOwner(ctx, path.Join(dir, attackerDir), attackerName, ""); err != nil {
 		return err
 	}
@@ -146,11 +148,14 @@ func (w *Workload) acquireSession(ctx context.Context, i int) (*session, error) 
 		w.sessions[i] = s
 	}
 	w.mu.Unlock()
+
 	select {
 	case s.turn <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
+	// The client is opened on first use.
 	if s.client != nil {
 		return s, nil
 	}
@@ -174,6 +179,7 @@ func (w *Workload) Do(ctx context.Context, op Op) Result {
 	if !ok {
 		panic(fmt.Sprintf("workload: unknown kind of operation %q", op.Kind))
 	}
+
 	r := &opRun{w: w, rng: rand.New(rand.NewPCG(op.Pick, 0))}
 	s, err := w.acquireSession(ctx, op.Client)
 	if err == nil {
@@ -181,6 +187,7 @@ func (w *Workload) Do(ctx context.Context, op Op) Result {
 		err = r.run(ctx, spec.run)
 		s.release()
 	}
+
 	r.result.Outcome = classifyError(err)
 	r.result.Err = err
 	w.mu.Lock()

@@ -56,6 +56,7 @@ func (r *opRun) newWriter(ctx context.Context, open openFunc) (*writer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	writerCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
 	wr := &writer{client: c, cancel: cancel, powerLosses: r.w.oracle.countPowerLosses()}
@@ -72,6 +73,7 @@ func (r *opRun) attachWriter(ctx context.Context, f *file, wr *writer) error {
 	if r.w.cfg.OnAck == nil {
 		return nil
 	}
+
 	status, err := wr.client.Stat(ctx, f.path)
 	if err != nil {
 		r.w.reportExistenceError(f.path, err)
@@ -98,16 +100,18 @@ func (r *opRun) planCreate(f *file) (client.CreateOptions, state) {
 	return opt, created
 }
 
-// tryWriteSmallFile atomically creates or overwrites f with n bytes, unless the cluster declines.
-func (r *opRun) tryWriteSmallFile(ctx context.Context, f *file, n int) (done bool, err error) {
+// tryWriteSmallFile atomically creates or overwrites f with size bytes, unless the cluster
+// declines.
+func (r *opRun) tryWriteSmallFile(ctx context.Context, f *file, size int) (done bool, err error) {
 	opt, created := r.planCreate(f)
-	data := generateData(r.rng, r.w.newUniqueName(), n)
+	data := generateData(r.rng, r.w.newUniqueName(), size)
 	change := r.w.oracle.beginChange(fileUpdate{f, created.closedWithContent(data)})
 	err = r.client.WriteFileAtomic(ctx, f.path, data, opt)
 	if errors.Is(err, client.ErrNotAtomic) {
 		r.w.oracle.endChange(change, Refused)
 		return false, nil
 	}
+
 	r.w.oracle.endChange(change, classifyError(err))
 	r.w.reportExistenceError(f.path, err)
 	r.closeStaleWriter(ctx, f)
@@ -115,15 +119,21 @@ func (r *opRun) tryWriteSmallFile(ctx context.Context, f *file, n int) (done boo
 		f.replicationUnknown = true
 		return false, err
 	}
-	r.w.addByteCounts(n, 0)
+
+	r.w.addByteCounts(size, 0)
 	if onAck := r.w.cfg.OnAck; onAck != nil {
 		status, err := r.client.Stat(ctx, f.path)
 		if err != nil {
 			r.w.reportExistenceError(f.path, err)
 			return true, err
 		}
-		id := uint64(status.ID)
-		onAck(Ack{Path: f.path, FileID: id, Scheme: f.dir.Scheme, Data: data, Durable: true})
+		onAck(Ack{
+			Path:    f.path,
+			FileID:  uint64(status.ID),
+			Scheme:  f.dir.Scheme,
+			Data:    data,
+			Durable: true,
+		})
 	}
 	return true, nil
 }
@@ -134,6 +144,7 @@ func (r *opRun) openForCreate(ctx context.Context, f *file) error {
 	open := func(ctx context.Context, c *client.Client) (*client.Writer, error) {
 		return c.Create(ctx, f.path, opt)
 	}
+
 	var wr *writer
 	err := r.applyChange(func() (err error) {
 		wr, err = r.newWriter(ctx, open)
@@ -150,9 +161,10 @@ func (r *opRun) openForCreate(ctx context.Context, f *file) error {
 // openForAppend reopens the closed file f.
 func (r *opRun) openForAppend(ctx context.Context, f *file) error {
 	opt := client.AppendOptions{NewBlock: f.dir.Striped || r.rng.IntN(5) == 0}
-	s := f.state
-	s.open = true // even a failed append may have reopened the file
-	r.w.oracle.setState(f, s)
+	reopened := f.state
+	reopened.open = true // even a failed append may have reopened the file
+	r.w.oracle.setState(f, reopened)
+
 	open := func(ctx context.Context, c *client.Client) (*client.Writer, error) {
 		return c.Append(ctx, f.path, opt)
 	}
@@ -161,7 +173,9 @@ func (r *opRun) openForAppend(ctx context.Context, f *file) error {
 		r.w.reportExistenceError(f.path, err)
 		return err
 	}
-	r.w.recordViolation(s.check(f.path, observation{exists: true, size: int(wr.Size())}, s.synced))
+
+	seen := observation{exists: true, size: int(wr.Size())}
+	r.w.recordViolation(reopened.check(f.path, seen, reopened.synced))
 	return r.attachWriter(ctx, f, wr)
 }
 
@@ -201,59 +215,64 @@ func (r *opRun) writeAndFinish(ctx context.Context, wr *writer, data []byte, act
 	return nil
 }
 
-// write writes n bytes to the open file f and records what was acknowledged. After an error or a
+// write writes size bytes to the open file f and records what was acknowledged. After an error or a
 // close, f has no writer.
-func (r *opRun) write(ctx context.Context, f *file, n int, action postWriteAction) error {
+func (r *opRun) write(ctx context.Context, f *file, size int, action postWriteAction) error {
 	wr := f.writer
-	data := generateData(r.rng, r.w.newUniqueName(), n)
-	s := f.state
-	s.data = slices.Concat(s.data, data)
-	r.w.oracle.setState(f, s)
+
+	// A reader may see the bytes before they are acknowledged, so update the oracle first.
+	data := generateData(r.rng, r.w.newUniqueName(), size)
+	expected := f.state
+	expected.data = slices.Concat(expected.data, data)
+	r.w.oracle.setState(f, expected)
+
 	began := time.Now()
 	if err := r.writeAndFinish(ctx, wr, data, action); err != nil {
 		abandonWriter(f)
 		return err
 	}
-	acknowledged := max(s.flushed, s.synced)
-	s.waiver = &Waiver{synced: len(s.data), flushed: len(s.data)}
+
+	acknowledged := max(expected.flushed, expected.synced)
+	expected.waiver = &Waiver{synced: len(expected.data), flushed: len(expected.data)}
 	switch action {
 	case endBuffered:
 		return nil
 	case endFlush:
-		s.flushed = len(s.data)
-		s.powerLosses = wr.powerLosses
+		expected.flushed = len(expected.data)
+		expected.powerLosses = wr.powerLosses
 	case endSync:
-		s.synced = len(s.data)
+		expected.synced = len(expected.data)
 	case endClose:
-		s = s.closedWithContent(s.data)
+		expected = expected.closedWithContent(expected.data)
 		defer abandonWriter(f)
 	}
-	r.w.oracle.setState(f, s)
-	r.w.addByteCounts(len(s.data)-acknowledged, 0)
+
+	r.w.oracle.setState(f, expected)
+	r.w.addByteCounts(len(expected.data)-acknowledged, 0)
 	if onAck := r.w.cfg.OnAck; onAck != nil {
 		onAck(Ack{
 			Path:    f.path,
 			FileID:  uint64(wr.fileID),
 			Scheme:  f.dir.Scheme,
-			Data:    s.data,
+			Data:    expected.data,
 			Durable: action != endFlush,
 			Began:   began,
-			Waiver:  s.waiver,
+			Waiver:  expected.waiver,
 		})
 	}
 	return nil
 }
 
-// writeAndClose writes n bytes to the open file f in up to three pieces, and closes it.
-func (r *opRun) writeAndClose(ctx context.Context, f *file, n int) error {
-	for pieces := r.rng.IntN(3); pieces > 0 && n > 0; pieces-- {
-		piece := 1 + r.rng.IntN(n)
+// writeAndClose writes size bytes to the open file f in up to three pieces, and closes it.
+func (r *opRun) writeAndClose(ctx context.Context, f *file, size int) error {
+	for pieces := r.rng.IntN(3); pieces > 0 && size > 0; pieces-- {
+		piece := 1 + r.rng.IntN(size)
 		if err := r.write(ctx, f, piece, r.pickFlushMode(f)); err != nil {
 			return err
 		}
-		n -= piece
+		size -= piece
 	}
-	return r.write(ctx, f, n, endClose)
+	return r.write(ctx, f, size, endClose)
 }
 
 // closeStaleWriter closes f's writer, if any, after the file may have been deleted or replaced. The
@@ -265,16 +284,16 @@ func (r *opRun) closeStaleWriter(ctx context.Context, f *file) {
 	}
 }
 
-func (r *opRun) writeNewFile(ctx context.Context, f *file, n int) error {
-	if n%3 != 0 { // the other small files cover the ordinary protocol
-		if done, err := r.tryWriteSmallFile(ctx, f, n); done || err != nil {
+func (r *opRun) writeNewFile(ctx context.Context, f *file, size int) error {
+	if size%3 != 0 { // the other small files cover the ordinary protocol
+		if done, err := r.tryWriteSmallFile(ctx, f, size); done || err != nil {
 			return err
 		}
 	}
 	if err := r.openForCreate(ctx, f); err != nil {
 		return err
 	}
-	return r.writeAndClose(ctx, f, n)
+	return r.writeAndClose(ctx, f, size)
 }
 
 func (r *opRun) createFile(ctx context.Context) error {
@@ -290,6 +309,7 @@ func (r *opRun) createSmallFiles(ctx context.Context) error {
 	if len(r.w.oracle.listFiles()) >= maxFiles {
 		return r.overwriteFile(ctx)
 	}
+
 	errs := make([]error, 2+r.rng.IntN(2))
 	var writes sync.WaitGroup
 	for i := range errs {
@@ -338,6 +358,7 @@ func (r *opRun) openAndWrite(ctx context.Context) (*file, error) {
 		f = r.claimNewFile(r.pickDir())
 		begin = r.openForCreate
 	}
+
 	if err := begin(ctx, f); err != nil {
 		return nil, err
 	}
