@@ -39,22 +39,24 @@ const defaultNodesPerRack = 10
 
 // runEstimateCommand implements the "fs redundancy estimate" command and returns its exit code.
 func runEstimateCommand(e *cli.Env, args []string) int {
-	c := fleet.DefaultCluster()
-	flags := newEstimateFlags(&c)
+	cluster := fleet.DefaultCluster()
+	flags := newEstimateFlags(&cluster)
 	flags.SetOutput(e.Stderr)
 	flags.Usage = func() { fmt.Fprintf(e.Stdout, estimateUsage, flags.FlagUsagesWrapped(80)) }
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}
+
 	if flags.Changed("datanodes") && !flags.Changed("racks") {
-		c.Racks = (c.Nodes + defaultNodesPerRack - 1) / defaultNodesPerRack
+		cluster.Racks = (cluster.Nodes + defaultNodesPerRack - 1) / defaultNodesPerRack
 	}
-	if c.Racks > c.Nodes {
+	if cluster.Racks > cluster.Nodes {
 		fmt.Fprintf(e.Stderr, "%s: --racks %d is more than --datanodes %d\n",
-			flags.Name(), c.Racks, c.Nodes)
+			flags.Name(), cluster.Racks, cluster.Nodes)
 		return cli.ExitUsage
 	}
-	fmt.Fprint(e.Stdout, estimateReport{c.CompareSchemes(listEstimatedSchemes(), dfs.DefaultParityData)})
+
+	fmt.Fprint(e.Stdout, estimateReport{cluster.CompareSchemes(listEstimatedSchemes(), dfs.DefaultParityData)})
 	return 0
 }
 
@@ -67,6 +69,7 @@ func listEstimatedSchemes() []result.Scheme {
 func newEstimateFlags(c *fleet.Cluster) *pflag.FlagSet {
 	flags := pflag.NewFlagSet("fs redundancy estimate", pflag.ContinueOnError)
 	flags.SortFlags = false
+
 	flags.Var(newQuantity(countUnit, "1", "100000", &c.Nodes), "datanodes", "number of DataNodes")
 	flags.Var(newQuantity(countUnit, "1", "100000", &c.Racks), "racks",
 		fmt.Sprintf("number of racks; with --datanodes, one for every %d nodes", defaultNodesPerRack))
@@ -74,19 +77,28 @@ func newEstimateFlags(c *fleet.Cluster) *pflag.FlagSet {
 	flags.Var(newQuantity(sizeUnit, "1GB", "1PB", &c.DiskBytes), "disk-size", "capacity of a disk")
 	flags.Var(newQuantity(percentUnit, "1%", "100%", &c.Fill), "fill", "how full the disks are")
 	flags.Var(newQuantity(sizeUnit, "1B", "1PB", &c.FileBytes), "file-size", "size of a typical file")
-	flags.Var(newQuantity(speedUnit, "1MB/s", "100GB/s", &c.DiskSpeed), "disk-speed", "sequential throughput of a disk")
-	flags.Var(newQuantity(speedUnit, "1Mbit", "10Tbit", &c.LinkSpeed), "link-speed", "speed of a node's network link")
+
+	flags.Var(newQuantity(speedUnit, "1MB/s", "100GB/s", &c.DiskSpeed), "disk-speed",
+		"sequential throughput of a disk")
+	flags.Var(newQuantity(speedUnit, "1Mbit", "10Tbit", &c.LinkSpeed), "link-speed",
+		"speed of a node's network link")
 	flags.Var(newQuantity(percentUnit, "1%", "100%", &c.RebuildShare), "rebuild-share",
 		"share of the disk and link throughput that a rebuild may use")
+
 	flags.Var(newQuantity(percentUnit, "0%", "100%", &c.DiskAFR), "disk-afr", "disks that fail per year")
 	flags.Var(newQuantity(percentUnit, "0%", "100%", &c.NodeAFR), "node-afr",
 		"nodes that are lost per year, with all their disks")
 	flags.Var(newQuantity(percentUnit, "0%", "100%", &c.RackAFR), "rack-afr",
 		"racks that are lost per year, with all their nodes")
-	flags.Var(newQuantity(numberUnit, "0", "1e-10", &c.ReadErrorRate), "read-errors", "unrecoverable read errors per bit read")
-	flags.Var(newQuantity(numberUnit, "0", "365", &c.OutagesPerYear), "outages", "power outages of the whole site per year")
-	flags.Var(newQuantity(percentUnit, "0%", "100%", &c.OutageLoss), "outage-loss", "nodes that do not return after an outage")
-	flags.Var(newQuantity(timeUnit, "0s", "30d", &c.DetectionTime), "detection-time", "time until a failure is detected")
+	flags.Var(newQuantity(numberUnit, "0", "1e-10", &c.ReadErrorRate), "read-errors",
+		"unrecoverable read errors per bit read")
+	flags.Var(newQuantity(numberUnit, "0", "365", &c.OutagesPerYear), "outages",
+		"power outages of the whole site per year")
+	flags.Var(newQuantity(percentUnit, "0%", "100%", &c.OutageLoss), "outage-loss",
+		"nodes that do not return after an outage")
+
+	flags.Var(newQuantity(timeUnit, "0s", "30d", &c.DetectionTime), "detection-time",
+		"time until a failure is detected")
 	flags.Var(newQuantity(timeUnit, "0s", "365d", &c.ReplacementTime), "replacement-time",
 		"time to replace failed hardware; matters if the other nodes cannot hold its blocks")
 	return flags

@@ -24,22 +24,26 @@ func (r estimateReport) String() string {
 }
 
 func (r estimateReport) assumptions() string {
-	c := r.Cluster
+	cluster := r.Cluster
 	hardware := fmt.Sprintf("%s in %s, %d x %s per node, %s full, %s files",
-		formatCount(c.Nodes, "node"), formatCount(c.Racks, "rack"), c.DisksPerNode,
-		formatSize(c.DiskBytes), formatPercent(c.Fill), formatSize(c.FileBytes))
+		formatCount(cluster.Nodes, "node"), formatCount(cluster.Racks, "rack"), cluster.DisksPerNode,
+		formatSize(cluster.DiskBytes), formatPercent(cluster.Fill), formatSize(cluster.FileBytes))
 	failures := fmt.Sprintf("%s of disks, %s of nodes, %s of racks a year; %s errors/bit read",
-		formatPercent(c.DiskAFR), formatPercent(c.NodeAFR), formatPercent(c.RackAFR),
-		formatDigits(c.ReadErrorRate, 3))
+		formatPercent(cluster.DiskAFR), formatPercent(cluster.NodeAFR), formatPercent(cluster.RackAFR),
+		formatDigits(cluster.ReadErrorRate, 3))
 	outages := fmt.Sprintf("%s a year, after which %s of the nodes do not return",
-		formatDigits(c.OutagesPerYear, 3), formatPercent(c.OutageLoss))
+		formatDigits(cluster.OutagesPerYear, 3), formatPercent(cluster.OutageLoss))
 	rebuilds := fmt.Sprintf("start after %s and use %s of %s disks and %s links",
-		formatHours(c.DetectionTime.Hours()), formatPercent(c.RebuildShare),
-		formatWithSIPrefix(c.DiskSpeed, "B/s"), formatWithSIPrefix(8*c.LinkSpeed, "bit/s"))
+		formatHours(cluster.DetectionTime.Hours()), formatPercent(cluster.RebuildShare),
+		formatWithSIPrefix(cluster.DiskSpeed, "B/s"), formatWithSIPrefix(8*cluster.LinkSpeed, "bit/s"))
 	spares := fmt.Sprintf("arrays have a hot spare; other hardware is replaced in %s",
-		formatHours(c.ReplacementTime.Hours()))
-	return wrapWords("Cluster:  ", hardware) + wrapWords("Failures: ", failures) + wrapWords("Outages:  ", outages) +
-		wrapWords("Rebuilds: ", rebuilds) + wrapWords("Spares:   ", spares)
+		formatHours(cluster.ReplacementTime.Hours()))
+
+	return wrapWords("Cluster:  ", hardware) +
+		wrapWords("Failures: ", failures) +
+		wrapWords("Outages:  ", outages) +
+		wrapWords("Rebuilds: ", rebuilds) +
+		wrapWords("Spares:   ", spares)
 }
 
 func (r estimateReport) table() string {
@@ -47,7 +51,8 @@ func (r estimateReport) table() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%31s %8s %19s %19s\n", "Storage", "User", "Rebuild time", "Data loss per year")
 	fmt.Fprintf(&b, format, "", "overhead", "data", "Disk", "Node", "Risk", "Per PB")
-	waits, family := false, ""
+
+	needsFootnote, family := false, ""
 	for _, row := range r.Schemes {
 		name := "  " + row.Scheme.Title()
 		if row.Scheme == result.None {
@@ -56,6 +61,7 @@ func (r estimateReport) table() string {
 			family = row.Scheme.Family()
 			b.WriteString(family + "\n")
 		}
+
 		if row.Unfit != "" {
 			fmt.Fprintf(&b, "%-25s does not fit: %s\n", name, row.Unfit)
 			continue
@@ -64,9 +70,10 @@ func (r estimateReport) table() string {
 			formatSize(row.UserBytes), formatRebuild(row.DiskRebuild),
 			formatRebuild(row.NodeRebuild), report.FormatRisk(row.LossProbability),
 			formatSize(1e15*row.LostShare()))
-		waits = waits || row.DiskRebuild.NeedsReplacement || row.NodeRebuild.NeedsReplacement
+		needsFootnote = needsFootnote || row.DiskRebuild.NeedsReplacement || row.NodeRebuild.NeedsReplacement
 	}
-	if waits {
+
+	if needsFootnote {
 		b.WriteString("* Waits for new hardware, because the other nodes cannot hold all blocks.\n")
 	}
 	return b.String()
@@ -87,12 +94,15 @@ func formatRebuild(r fleet.Rebuild) string {
 // conclusion returns a few sentences that interpret the table of estimates.
 func (r estimateReport) conclusion() string {
 	sentences := []string{"Risk is the chance of any loss; beside it is the expected loss per PB stored."}
-	if !slices.ContainsFunc(r.Schemes, func(row fleet.SchemeEstimate) bool { return row.Unfit == "" && row.LossProbability <= 0.5 }) {
+	likelySafe := func(row fleet.SchemeEstimate) bool { return row.Unfit == "" && row.LossProbability <= 0.5 }
+	if !slices.ContainsFunc(r.Schemes, likelySafe) {
 		sentences = append(sentences, "Every scheme is likely to lose data within a year.")
 	}
 	sentences = append(sentences, report.DescribeSectorRisk(r.Comparison))
 	sentences = append(sentences, r.describeRackFailureRisk()...)
-	return strings.Join(append(sentences, "Bugs and operator errors are not included. Several default rates are guesses; see --help."), " ")
+	sentences = append(sentences,
+		"Bugs and operator errors are not included. Several default rates are guesses; see --help.")
+	return strings.Join(sentences, " ")
 }
 
 // describeRackFailureRisk names the schemes that survive a node failure, but not a rack failure.
@@ -100,6 +110,7 @@ func (r estimateReport) describeRackFailureRisk() []string {
 	if r.Cluster.Racks == 1 {
 		return []string{"With one rack, no scheme survives a rack failure."}
 	}
+
 	var names []string
 	for _, row := range r.Schemes {
 		if row.Unfit == "" && row.Layout.Spare > 0 && !row.SurvivesRack {
@@ -109,6 +120,7 @@ func (r estimateReport) describeRackFailureRisk() []string {
 	if len(names) == 0 {
 		return nil
 	}
+
 	list := names[len(names)-1]
 	if len(names) > 1 {
 		list = strings.Join(names[:len(names)-1], ", ") + " and " + list

@@ -20,17 +20,42 @@ type unitKind struct {
 }
 
 var (
-	countUnit = unitKind{"count", "a whole number", newUnitFactorLookup(map[string]float64{"": 1}),
-		func(x float64) string { return formatDigits(x, 6) }}
-	numberUnit  = unitKind{"number", "a number such as 1e-15", countUnit.factor, countUnit.format}
-	percentUnit = unitKind{"percent", "a percentage such as 2%",
-		newUnitFactorLookup(map[string]float64{"%": 0.01}), formatPercent}
-	sizeUnit  = unitKind{"size", "a size such as 8TB, 256MiB or 4KB", parseSizeUnit, formatSize}
-	speedUnit = unitKind{"speed", "a speed such as 10Gbit or 150MB/s", parseSpeedUnit,
-		func(x float64) string { return formatWithSIPrefix(x, "B/s") }}
-	timeUnit = unitKind{"time", "a time such as 30s, 10min, 4h or 2d",
-		newUnitFactorLookup(map[string]float64{"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}),
-		func(x float64) string { return formatHours(x / 3600) }}
+	countUnit = unitKind{
+		name:     "count",
+		examples: "a whole number",
+		factor:   newUnitFactorLookup(map[string]float64{"": 1}),
+		format:   func(x float64) string { return formatDigits(x, 6) },
+	}
+	numberUnit = unitKind{
+		name:     "number",
+		examples: "a number such as 1e-15",
+		factor:   countUnit.factor,
+		format:   countUnit.format,
+	}
+	percentUnit = unitKind{
+		name:     "percent",
+		examples: "a percentage such as 2%",
+		factor:   newUnitFactorLookup(map[string]float64{"%": 0.01}),
+		format:   formatPercent,
+	}
+	sizeUnit = unitKind{
+		name:     "size",
+		examples: "a size such as 8TB, 256MiB or 4KB",
+		factor:   parseSizeUnit,
+		format:   formatSize,
+	}
+	speedUnit = unitKind{
+		name:     "speed",
+		examples: "a speed such as 10Gbit or 150MB/s",
+		factor:   parseSpeedUnit,
+		format:   func(x float64) string { return formatWithSIPrefix(x, "B/s") },
+	}
+	timeUnit = unitKind{
+		name:     "time",
+		examples: "a time such as 30s, 10min, 4h or 2d",
+		factor:   newUnitFactorLookup(map[string]float64{"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}),
+		format:   func(seconds float64) string { return formatHours(seconds / 3600) },
+	}
 )
 
 func newUnitFactorLookup(factors map[string]float64) func(string) float64 {
@@ -44,6 +69,7 @@ func parseSizeUnit(unit string) float64 {
 	if unit == "b" {
 		return 1
 	}
+
 	for i, prefix := range []string{"k", "m", "g", "t", "p"} {
 		switch unit {
 		case prefix + "b":
@@ -64,6 +90,7 @@ func parseSpeedUnit(unit string) float64 {
 			return parseSizeUnit(prefix+"B") / 8
 		}
 	}
+
 	switch {
 	case strings.HasSuffix(unit, "B"):
 		return parseSizeUnit(unit)
@@ -80,8 +107,9 @@ func (k unitKind) parse(text string) (float64, error) {
 	if match := quantityPattern.FindStringSubmatch(text); match != nil {
 		n, err := strconv.ParseFloat(match[1], 64)
 		factor := k.factor(match[2])
-		known := factor > 0 || n == 0 && match[2] == ""
-		if err == nil && known && (k.name != countUnit.name || n == math.Trunc(n)) {
+		knownUnit := factor > 0 || n == 0 && match[2] == ""
+		fractionalCount := k.name == countUnit.name && n != math.Trunc(n)
+		if err == nil && knownUnit && !fractionalCount {
 			return n * factor, nil
 		}
 	}
@@ -102,6 +130,7 @@ func newQuantity[T int | float64 | time.Duration](kind unitKind, lowest, highest
 	if _, isDuration := any(*p).(time.Duration); isDuration {
 		scale = float64(time.Second)
 	}
+
 	text := strings.ReplaceAll(kind.format(float64(*p)/scale), " ", "")
 	return &quantity{kind, lowest, highest, text, func(x float64) { *p = T(x * scale) }}
 }
@@ -118,6 +147,7 @@ func (q *quantity) Set(text string) error {
 	if value < q.kind.mustParse(q.min) || value > q.kind.mustParse(q.max) {
 		return fmt.Errorf("want %s to %s", q.min, q.max)
 	}
+
 	q.text = text
 	q.store(value)
 	return nil

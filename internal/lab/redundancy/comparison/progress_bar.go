@@ -30,25 +30,29 @@ const (
 	lineWidth = 79
 )
 
-func (p *progressBar) showStep(s redundancy.Step) {
-	full := barWidth * s.Done / max(1, s.Total)
+func (p *progressBar) showStep(step redundancy.Step) {
+	filled := barWidth * step.Done / max(1, step.Total)
 	if !p.tty {
 		if p.lastWidth == 0 {
-			p.lastWidth, _ = fmt.Fprintf(p.w, "Measuring for about %s [", formatRoughDuration(s.Left))
+			p.lastWidth, _ = fmt.Fprintf(p.w, "Measuring for about %s [", formatRoughDuration(step.Left))
 		}
-		fmt.Fprint(p.w, strings.Repeat("#", max(0, full-p.filled)))
-		p.filled = max(p.filled, full)
+		fmt.Fprint(p.w, strings.Repeat("#", max(0, filled-p.filled)))
+		p.filled = max(p.filled, filled)
 		return
 	}
-	text := fmt.Sprintf("%s: %s", s.Scheme.Title(), s.Doing)
-	if s.Rounds > 1 {
-		text = fmt.Sprintf("%d/%d %s", s.Round, s.Rounds, text)
+
+	text := fmt.Sprintf("%s: %s", step.Scheme.Title(), step.Doing)
+	if step.Rounds > 1 {
+		text = fmt.Sprintf("%d/%d %s", step.Round, step.Rounds, text)
 	}
-	clock := fmt.Sprintf("%s, %s left", formatMinSec(time.Since(p.begun)), formatMinSec(s.Left))
-	line := truncateLine(fmt.Sprintf("[%s%s] %s  %s", strings.Repeat("#", full), strings.Repeat(".", barWidth-full), clock, text), lineWidth)
-	n := len([]rune(line))
-	fmt.Fprintf(p.w, "\r%s%s", line, strings.Repeat(" ", max(0, p.lastWidth-n)))
-	p.lastWidth = n
+	clock := fmt.Sprintf("%s, %s left", formatMinSec(time.Since(p.begun)), formatMinSec(step.Left))
+	bar := strings.Repeat("#", filled) + strings.Repeat(".", barWidth-filled)
+	line := truncateLine(fmt.Sprintf("[%s] %s  %s", bar, clock, text), lineWidth)
+
+	// Pad the line with spaces, to erase the rest of a longer previous line.
+	width := len([]rune(line))
+	fmt.Fprintf(p.w, "\r%s%s", line, strings.Repeat(" ", max(0, p.lastWidth-width)))
+	p.lastWidth = width
 }
 
 // formatMinSec formats d as minutes and seconds, such as 2:05.

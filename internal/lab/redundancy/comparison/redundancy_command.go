@@ -41,33 +41,48 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	if len(args) > 0 && args[0] == "estimate" {
 		return runEstimateCommand(e, args[1:])
 	}
-	var o options
-	s := redundancy.Defaults()
+
+	var opts options
+	setup := redundancy.Defaults()
 	flags := pflag.NewFlagSet("fs redundancy", pflag.ContinueOnError)
 	flags.SetOutput(e.Stderr)
 	flags.SortFlags = false
-	flags.StringVar(&o.out, "out", "", "write report.html, results.csv and results.json into `DIR`")
-	flags.BoolVar(&o.tables, "tables", false, "print all tables before the summary")
-	flags.BoolVar(&s.Full, "full", false, "also measure small files, degraded throughput and every repair; the defaults become three rounds, "+
-		"twice the data and rates, and blocks of 512k")
-	flags.Var(newQuantity(speedUnit, "0", "1TB/s", &s.DiskRate), "disk-speed", "throughput of an emulated disk; 0 is unlimited")
-	diskLatency := flags.Duration("disk-latency", secondsToDuration(s.DiskLatency), "seek time of a disk")
-	flags.Var(newQuantity(speedUnit, "0", "1TB/s", &s.LinkRate), "link-speed", "speed of a node's emulated link; 0 is unlimited")
-	linkLatency := flags.Duration("link-latency", secondsToDuration(s.LinkLatency), "latency from one node to another")
-	flags.StringVar(&o.data, "data", formatSizeFlag(s.DataBytes), "amount of data to store with each scheme")
-	flags.StringVar(&o.file, "file-size", formatSizeFlag(s.FileBytes), "file size")
-	flags.StringVar(&o.block, "block-size", formatSizeFlag(s.BlockBytes), "block size")
-	flags.IntVar(&s.Datanodes, "datanodes", s.Datanodes, "number of DataNodes")
-	flags.IntVar(&s.Racks, "racks", s.Racks, "number of racks")
-	flags.IntVar(&s.DisksPerNode, "disks", s.DisksPerNode, "number of disks per DataNode")
-	flags.IntVar(&s.Parity, "k", s.Parity, "data blocks per parity block across nodes, 2 to 16")
-	flags.IntVar(&s.Clients, "clients", 0, "number of client hosts (default 1.5 per DataNode)")
-	flags.IntVar(&s.Repeat, "repeat", s.Repeat, "number of rounds, each on a new cluster")
-	flags.StringSliceVar(&o.schemes, "scheme", nil, "schemes to measure: "+joinNames(result.Schemes()))
-	flags.StringSliceVar(&o.faults, "fault", nil, "faults to inject: "+joinNames(result.Faults()))
-	flags.StringVar(&o.dir, "dir", "", "where the emulated disks keep their files (default the system's temporary directory)")
-	flags.Uint64Var(&s.Seed, "seed", s.Seed, "random seed for the data, the block placement and the faults")
-	flags.BoolVarP(&o.verbose, "verbose", "v", false, "print the logs of the nodes")
+
+	flags.StringVar(&opts.out, "out", "", "write report.html, results.csv and results.json into `DIR`")
+	flags.BoolVar(&opts.tables, "tables", false, "print all tables before the summary")
+	flags.BoolVar(&setup.Full, "full", false,
+		"also measure small files, degraded throughput and every repair; the defaults become three rounds, "+
+			"twice the data and rates, and blocks of 512k")
+
+	flags.Var(newQuantity(speedUnit, "0", "1TB/s", &setup.DiskRate), "disk-speed",
+		"throughput of an emulated disk; 0 is unlimited")
+	diskLatency := flags.Duration("disk-latency", secondsToDuration(setup.DiskLatency),
+		"seek time of a disk")
+	flags.Var(newQuantity(speedUnit, "0", "1TB/s", &setup.LinkRate), "link-speed",
+		"speed of a node's emulated link; 0 is unlimited")
+	linkLatency := flags.Duration("link-latency", secondsToDuration(setup.LinkLatency),
+		"latency from one node to another")
+
+	flags.StringVar(&opts.data, "data", formatSizeFlag(setup.DataBytes),
+		"amount of data to store with each scheme")
+	flags.StringVar(&opts.file, "file-size", formatSizeFlag(setup.FileBytes), "file size")
+	flags.StringVar(&opts.block, "block-size", formatSizeFlag(setup.BlockBytes), "block size")
+
+	flags.IntVar(&setup.Datanodes, "datanodes", setup.Datanodes, "number of DataNodes")
+	flags.IntVar(&setup.Racks, "racks", setup.Racks, "number of racks")
+	flags.IntVar(&setup.DisksPerNode, "disks", setup.DisksPerNode, "number of disks per DataNode")
+	flags.IntVar(&setup.Parity, "k", setup.Parity, "data blocks per parity block across nodes, 2 to 16")
+	flags.IntVar(&setup.Clients, "clients", 0, "number of client hosts (default 1.5 per DataNode)")
+
+	flags.IntVar(&setup.Repeat, "repeat", setup.Repeat, "number of rounds, each on a new cluster")
+	flags.StringSliceVar(&opts.schemes, "scheme", nil, "schemes to measure: "+joinNames(result.Schemes()))
+	flags.StringSliceVar(&opts.faults, "fault", nil, "faults to inject: "+joinNames(result.Faults()))
+	flags.StringVar(&opts.dir, "dir", "",
+		"where the emulated disks keep their files (default the system's temporary directory)")
+	flags.Uint64Var(&setup.Seed, "seed", setup.Seed,
+		"random seed for the data, the block placement and the faults")
+	flags.BoolVarP(&opts.verbose, "verbose", "v", false, "print the logs of the nodes")
+
 	flags.Usage = func() {
 		full := redundancy.EstimateDuration(redundancy.Config{Setup: redundancy.FullDefaults()})
 		fmt.Fprintf(e.Stdout, usage, formatRoughDuration(full), flags.FlagUsagesWrapped(80))
@@ -75,16 +90,18 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}
-	if s.Full {
+
+	if setup.Full {
 		applyFullRunDefaults(flags)
 	}
-	s.DiskLatency, s.LinkLatency = diskLatency.Seconds(), linkLatency.Seconds()
-	cfg, err := o.buildConfig(s)
+	setup.DiskLatency, setup.LinkLatency = diskLatency.Seconds(), linkLatency.Seconds()
+	cfg, err := opts.buildConfig(setup)
 	if err != nil {
 		fmt.Fprintln(e.Stderr, "fs redundancy:", err)
 		return cli.ExitUsage
 	}
-	switch err := runComparison(ctx, e, cfg, &o); {
+
+	switch err := runComparison(ctx, e, cfg, &opts); {
 	case ctx.Err() != nil:
 		return cli.ExitInterrupted
 	case err != nil:
@@ -157,50 +174,54 @@ func joinNames[T ~string](list []T) string {
 }
 
 // buildConfig returns the validated run configuration for the flags.
-func (o *options) buildConfig(s result.Setup) (*redundancy.Config, error) {
+func (o *options) buildConfig(setup result.Setup) (*redundancy.Config, error) {
 	var err error
-	size := func(flag, text string) int64 {
+	parseSize := func(flag, text string) int64 {
 		n, parseErr := number.ParseSize(text)
 		if parseErr != nil || n <= 0 {
 			err = errors.Join(err, fmt.Errorf("--%s: %q is not a size like 64m", flag, text))
 		}
 		return n
 	}
-	s.DataBytes = size("data", o.data)
-	s.FileBytes = size("file-size", o.file)
-	s.BlockBytes = size("block-size", o.block)
+	setup.DataBytes = parseSize("data", o.data)
+	setup.FileBytes = parseSize("file-size", o.file)
+	setup.BlockBytes = parseSize("block-size", o.block)
 	if err != nil {
 		return nil, err
 	}
-	cfg := &redundancy.Config{FS: vfs.NoSync(), Dir: "disks", Setup: s}
-	for _, x := range o.schemes {
-		cfg.Schemes = append(cfg.Schemes, result.Scheme(x))
+
+	cfg := &redundancy.Config{FS: vfs.NoSync(), Dir: "disks", Setup: setup}
+	for _, name := range o.schemes {
+		cfg.Schemes = append(cfg.Schemes, result.Scheme(name))
 	}
-	for _, x := range o.faults {
-		cfg.Faults = append(cfg.Faults, result.Fault(x))
+	for _, name := range o.faults {
+		cfg.Faults = append(cfg.Faults, result.Fault(name))
 	}
 	return cfg, cfg.Validate()
 }
 
 // runComparison checks the output directory, runs the benchmark and writes its report.
-func runComparison(ctx context.Context, e *cli.Env, cfg *redundancy.Config, o *options) (err error) {
-	if o.out != "" {
-		if err := prepareOutputDir(o.out); err != nil {
+func runComparison(ctx context.Context, e *cli.Env, cfg *redundancy.Config, opts *options) (err error) {
+	if opts.out != "" {
+		if err := prepareOutputDir(opts.out); err != nil {
 			return err
 		}
 	}
-	if cfg.Dir, err = vfs.MkdirTemp(o.dir, "redundancy-"); err != nil {
+
+	if cfg.Dir, err = vfs.MkdirTemp(opts.dir, "redundancy-"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(cfg.Dir)) }()
+
 	level := slog.LevelError
-	if o.verbose {
+	if opts.verbose {
 		level = slog.LevelInfo
 	}
 	cfg.Log = slog.New(slog.NewTextHandler(e.Stderr, &slog.HandlerOptions{Level: level}))
-	if !o.verbose {
+	if !opts.verbose {
 		cfg.Log = nil
 	}
+
 	bar := newProgressBar(e.Stderr)
 	cfg.Progress = bar.showStep
 	run, err := redundancy.Run(ctx, *cfg)
@@ -208,8 +229,9 @@ func runComparison(ctx context.Context, e *cli.Env, cfg *redundancy.Config, o *o
 	if err != nil && (run == nil || len(run.Schemes) == 0) {
 		return err
 	}
+
 	// Report the completed measurements even if Ctrl-C interrupted the benchmark.
-	return errors.Join(writeReport(e, run, o), err)
+	return errors.Join(writeReport(e, run, opts), err)
 }
 
 // prepareOutputDir creates dir and checks that it is writable.
@@ -226,29 +248,36 @@ func prepareOutputDir(dir string) error {
 
 // writeReport prints the benchmark's summary and writes its result files. It then returns an error
 // if a redundancy scheme was not fully measured or an injected fault affected no data.
-func writeReport(e *cli.Env, run *result.Run, o *options) error {
+func writeReport(e *cli.Env, run *result.Run, opts *options) error {
 	rep := report.New(run)
 	printResults := rep.WriteSummary
-	if o.tables {
+	if opts.tables {
 		printResults = rep.WriteText
 	}
 	if err := printResults(e.Stdout); err != nil {
 		return err
 	}
-	if o.out == "" {
+
+	if opts.out == "" {
 		fmt.Fprintln(e.Stdout, "For charts, add --out DIR. For your own cluster, run fs redundancy estimate.")
 	} else {
-		for name, write := range map[string]func(io.Writer) error{"report.html": rep.WriteHTML, "results.csv": rep.WriteCSV, "results.json": rep.WriteJSON} {
-			if err := writeResultFile(filepath.Join(o.out, name), write); err != nil {
+		writers := map[string]func(io.Writer) error{
+			"report.html":  rep.WriteHTML,
+			"results.csv":  rep.WriteCSV,
+			"results.json": rep.WriteJSON,
+		}
+		for name, write := range writers {
+			if err := writeResultFile(filepath.Join(opts.out, name), write); err != nil {
 				return err
 			}
 		}
-		fmt.Fprintf(e.Stdout, "Full report: %s\n", filepath.Join(o.out, "report.html"))
+		fmt.Fprintf(e.Stdout, "Full report: %s\n", filepath.Join(opts.out, "report.html"))
 	}
+
 	var errs []error
-	for _, s := range run.Schemes {
-		if s.Err != "" {
-			errs = append(errs, fmt.Errorf("%s: %s", s.Title, s.Err))
+	for _, scheme := range run.Schemes {
+		if scheme.Err != "" {
+			errs = append(errs, fmt.Errorf("%s: %s", scheme.Title, scheme.Err))
 		}
 	}
 	for _, text := range append(run.FaultToleranceViolations(), run.UntestedFaults()...) {
