@@ -30,31 +30,39 @@ func Assumptions() []Assumption {
 		Name:   "disk failures",
 		Source: "Backblaze measured 1.6% in 2024. Schroeder and Gibson (2007) found 2% to 4% to be common.",
 		Format: func(c Cluster) string { return formatAFR(c.DiskAFR) },
-		spread: 2, scale: func(c *Cluster, factor float64) { c.DiskAFR *= factor },
+		spread: 2,
+		scale:  func(c *Cluster, factor float64) { c.DiskAFR *= factor },
 	}, {
 		Name:   "node failures",
 		Source: "This is our guess.",
 		Format: func(c Cluster) string { return formatAFR(c.NodeAFR) },
-		spread: 4, scale: func(c *Cluster, factor float64) { c.NodeAFR *= factor },
+		spread: 4,
+		scale:  func(c *Cluster, factor float64) { c.NodeAFR *= factor },
 	}, {
 		Name:   "rack failures",
 		Source: "This is our guess.",
 		Format: func(c Cluster) string { return formatAFR(c.RackAFR) },
-		spread: 4, scale: func(c *Cluster, factor float64) { c.RackAFR *= factor },
+		spread: 4,
+		scale:  func(c *Cluster, factor float64) { c.RackAFR *= factor },
 	}, {
-		Name:   UnreadableSectors,
-		Source: "Data sheets of hard disks give limits of 1e-14 to 1e-16. Gray and van Ingen (2005) saw five errors in 2 PB, or 3e-16.",
+		Name: UnreadableSectors,
+		Source: "Data sheets of hard disks give limits of 1e-14 to 1e-16. " +
+			"Gray and van Ingen (2005) saw five errors in 2 PB, or 3e-16.",
 		Format: func(c Cluster) string { return fmt.Sprintf("%.3g per bit", c.ReadErrorRate) },
-		spread: 10, scale: func(c *Cluster, factor float64) { c.ReadErrorRate *= factor },
+		spread: 10,
+		scale:  func(c *Cluster, factor float64) { c.ReadErrorRate *= factor },
 	}, {
-		Name:   "power outages",
-		Source: "The frequency is our guess. Cidon et al. (2013) report that 0.5% to 1% of the nodes do not return.",
+		Name: "power outages",
+		Source: "The frequency is our guess. " +
+			"Cidon et al. (2013) report that 0.5% to 1% of the nodes do not return.",
 		Format: func(c Cluster) string {
 			return fmt.Sprintf("%.2g a year, losing %.3g%% of nodes", c.OutagesPerYear, 100*c.OutageLoss)
 		},
-		spread: 4, scale: func(c *Cluster, factor float64) {
+		spread: 4,
+		scale: func(c *Cluster, factor float64) {
 			c.OutagesPerYear *= factor
-			if factor > 1 { // the default is the low end of the published range, which spans a factor of 2
+			// The default loss is the low end of the published range, which spans a factor of 2.
+			if factor > 1 {
 				c.OutageLoss = min(1, 2*c.OutageLoss)
 			}
 		},
@@ -127,7 +135,7 @@ func (c Contrast) Order() Order {
 // CompareLoss compares scheme a with scheme b at the assumed failure rates, and at every
 // combination of the ends of their plausible ranges. Both schemes must fit the cluster.
 func (c *Comparison) CompareLoss(a, b result.Scheme) Contrast {
-	as, bs := c.estimateCorners(a), c.estimateCorners(b)
+	cornersA, cornersB := c.estimateCorners(a), c.estimateCorners(b)
 	compare := func(measure func(Estimate) float64) Ratio {
 		divide := func(x, y Estimate) float64 {
 			if measure(x) == measure(y) {
@@ -135,13 +143,17 @@ func (c *Comparison) CompareLoss(a, b result.Scheme) Contrast {
 			}
 			return measure(x) / measure(y)
 		}
-		corners := make([]float64, len(as))
+		corners := make([]float64, len(cornersA))
 		for i := range corners {
-			corners[i] = divide(as[i], bs[i])
+			corners[i] = divide(cornersA[i], cornersB[i])
 		}
 		return newRatio(divide(c.LookUp(a).Estimate, c.LookUp(b).Estimate), corners)
 	}
-	return Contrast{Risk: compare(func(e Estimate) float64 { return e.LossProbability }), Loss: compare(Estimate.LostShare)}
+
+	return Contrast{
+		Risk: compare(func(e Estimate) float64 { return e.LossProbability }),
+		Loss: compare(Estimate.LostShare),
+	}
 }
 
 // estimateCorners returns the estimates of a scheme for the clusters of listCorners.
@@ -149,11 +161,11 @@ func (c *Comparison) estimateCorners(s result.Scheme) []Estimate {
 	row := c.LookUp(s)
 	if row.corners == nil {
 		for _, corner := range c.Cluster.listCorners() {
-			e, err := corner.Estimate(row.Layout)
+			estimate, err := corner.Estimate(row.Layout)
 			if err != nil { // rebuilds cannot keep up with these rates, so everything is lost
-				e = Estimate{LossProbability: 1, UserBytes: 1, LostBytes: 1}
+				estimate = Estimate{LossProbability: 1, UserBytes: 1, LostBytes: 1}
 			}
-			row.corners = append(row.corners, e)
+			row.corners = append(row.corners, estimate)
 		}
 	}
 	return row.corners
@@ -161,18 +173,22 @@ func (c *Comparison) estimateCorners(s result.Scheme) []Estimate {
 
 // newRatio summarizes a ratio from its values at the assumed rates and in the order of listCorners.
 func newRatio(assumed float64, corners []float64) Ratio {
-	r := Ratio{Assumed: assumed, Low: min(assumed, slices.Min(corners)), High: max(assumed, slices.Max(corners))}
-	switch {
-	case r.Low >= 1/similarFactor && r.High <= similarFactor:
-		r.Order = Similar
-	case r.High <= 1:
-		r.Order = Lower
-	case r.Low >= 1:
-		r.Order = Higher
-	default:
-		r.DependsOn = findDecidingAssumptions(corners)
+	ratio := Ratio{
+		Assumed: assumed,
+		Low:     min(assumed, slices.Min(corners)),
+		High:    max(assumed, slices.Max(corners)),
 	}
-	return r
+	switch {
+	case ratio.Low >= 1/similarFactor && ratio.High <= similarFactor:
+		ratio.Order = Similar
+	case ratio.High <= 1:
+		ratio.Order = Lower
+	case ratio.Low >= 1:
+		ratio.Order = Higher
+	default:
+		ratio.DependsOn = findDecidingAssumptions(corners)
+	}
+	return ratio
 }
 
 // findDecidingAssumptions returns the assumption that most often moves a ratio across 1, followed
@@ -180,14 +196,16 @@ func newRatio(assumed float64, corners []float64) Ratio {
 func findDecidingAssumptions(corners []float64) []string {
 	var names []string
 	reversals := map[string]int{}
-	for bit, a := range Assumptions() {
-		names = append(names, a.Name)
+	for bit, assumption := range Assumptions() {
+		names = append(names, assumption.Name)
 		for i, ratio := range corners {
-			if cmp.Compare(ratio, 1) != cmp.Compare(corners[i^(1<<bit)], 1) {
-				reversals[a.Name]++
+			otherEnd := corners[i^(1<<bit)] // differs from corner i only in this assumption
+			if cmp.Compare(ratio, 1) != cmp.Compare(otherEnd, 1) {
+				reversals[assumption.Name]++
 			}
 		}
 	}
+
 	slices.SortStableFunc(names, func(a, b string) int { return reversals[b] - reversals[a] })
 	most := reversals[names[0]]
 	return slices.DeleteFunc(names[:3], func(name string) bool { return 3*reversals[name] < most })

@@ -44,12 +44,27 @@ const hoursPerYear = 365 * 24
 // and the other values are our guesses.
 func DefaultCluster() Cluster {
 	return Cluster{
-		Nodes: 12, Racks: 6, DisksPerNode: 5,
-		DiskBytes: 8e12, Fill: 0.7, FileBytes: 1e9,
-		DiskSpeed: 150e6, LinkSpeed: 10e9 / 8, RebuildShare: result.RebuildShare,
-		DiskAFR: 0.02, NodeAFR: 0.01, RackAFR: 0.001, ReadErrorRate: 1e-15,
-		OutagesPerYear: 0.25, OutageLoss: 0.005,
-		DetectionTime: 630 * time.Second, ReplacementTime: 48 * time.Hour,
+		Nodes:        12,
+		Racks:        6,
+		DisksPerNode: 5,
+
+		DiskBytes: 8e12,
+		Fill:      0.7,
+		FileBytes: 1e9,
+
+		DiskSpeed:    150e6,
+		LinkSpeed:    10e9 / 8,
+		RebuildShare: result.RebuildShare,
+
+		DiskAFR:        0.02,
+		NodeAFR:        0.01,
+		RackAFR:        0.001,
+		ReadErrorRate:  1e-15,
+		OutagesPerYear: 0.25,
+		OutageLoss:     0.005,
+
+		DetectionTime:   630 * time.Second,
+		ReplacementTime: 48 * time.Hour,
 	}
 }
 
@@ -92,33 +107,40 @@ const MinArrayDisks = 3
 // long as a block of this size does.
 const minTransferBytes = 1e6
 
-// Estimate returns the cost and durability of storing all data with the redundancy layout l, or an
-// error if the cluster can't support it. The width of RAID-5 arrays comes from c.DisksPerNode, not
-// from l.
-func (c Cluster) Estimate(l result.Layout) (Estimate, error) {
-	if c.Nodes < l.NodesPerStripe() {
-		return Estimate{}, fmt.Errorf("needs at least %d nodes", l.NodesPerStripe())
+// Estimate returns the cost and durability of storing all data with the given redundancy layout, or
+// an error if the cluster can't support the layout. The width of RAID-5 arrays comes from
+// c.DisksPerNode, not from the layout.
+func (c Cluster) Estimate(layout result.Layout) (Estimate, error) {
+	if c.Nodes < layout.NodesPerStripe() {
+		return Estimate{}, fmt.Errorf("needs at least %d nodes", layout.NodesPerStripe())
 	}
-	if l.ArrayData > 0 && c.DisksPerNode < MinArrayDisks {
+	if layout.ArrayData > 0 && c.DisksPerNode < MinArrayDisks {
 		return Estimate{}, fmt.Errorf("needs at least %d disks per node", MinArrayDisks)
 	}
-	m := newClusterModel(c, l)
-	if m.rebuildUtilization() >= 1 {
+
+	model := newClusterModel(c, layout)
+	if model.rebuildUtilization() >= 1 {
 		return Estimate{}, errors.New("rebuilds cannot keep up with failures")
 	}
-	e := Estimate{Overhead: m.overhead, UserBytes: m.userBytes, SurvivesRack: m.survivesRackFailure()}
-	if l.Spare > 0 {
-		e.DiskRebuild = m.estimateRebuild(volumeFailure, m.bytesPerComponent(volumeFailure))
-		e.NodeRebuild = m.estimateRebuild(nodeFailure, m.bytesPerComponent(nodeFailure))
+
+	estimate := Estimate{
+		Overhead:     model.overhead,
+		UserBytes:    model.userBytes,
+		SurvivesRack: model.survivesRackFailure(),
 	}
-	if l.ArrayData > 0 {
-		e.DiskRebuild = Rebuild{Hours: m.array.rebuildHours}
+	if layout.Spare > 0 {
+		estimate.DiskRebuild = model.estimateRebuild(volumeFailure, model.bytesPerComponent(volumeFailure))
+		estimate.NodeRebuild = model.estimateRebuild(nodeFailure, model.bytesPerComponent(nodeFailure))
 	}
-	loss := m.lossRates()
-	loss.add(m.outageLoss())
-	e.LossProbability = probAtLeastOneEvent(loss.incidents * hoursPerYear)
-	e.LostBytes = m.userBytes * probAtLeastOneEvent(loss.share*hoursPerYear)
-	return e, nil
+	if layout.ArrayData > 0 {
+		estimate.DiskRebuild = Rebuild{Hours: model.array.rebuildHours}
+	}
+
+	loss := model.lossRates()
+	loss.add(model.outageLoss())
+	estimate.LossProbability = probAtLeastOneEvent(loss.incidents * hoursPerYear)
+	estimate.LostBytes = model.userBytes * probAtLeastOneEvent(loss.share*hoursPerYear)
+	return estimate, nil
 }
 
 // ArraysPerNode returns the number of RAID-5 arrays that a node's disks form: as few as possible.
@@ -163,28 +185,31 @@ type arrayModel struct {
 	rebuildRate  float64 // rebuilds per hour
 }
 
-func newClusterModel(c Cluster, l result.Layout) *clusterModel {
+func newClusterModel(c Cluster, layout result.Layout) *clusterModel {
 	m := &clusterModel{
 		Cluster:        c,
-		layout:         l,
-		overhead:       float64(l.NodesPerStripe()) / float64(l.Data),
+		layout:         layout,
+		overhead:       float64(layout.NodesPerStripe()) / float64(layout.Data),
 		blockBytes:     c.FileBytes / math.Ceil(c.FileBytes/maxBlockBytes),
 		volumesPerNode: float64(c.DisksPerNode),
 		errorsPerByte:  8 * c.ReadErrorRate,
 	}
+
 	for kind, afr := range []float64{c.DiskAFR, c.NodeAFR, c.RackAFR} {
 		m.failureRate[kind] = afr / hoursPerYear
 	}
-	if l.Spare > 0 { // a node that an outage destroys is rebuilt like any other
+	if layout.Spare > 0 { // a node that an outage destroys is rebuilt like any other
 		m.failureRate[nodeFailure] += c.OutagesPerYear * c.OutageLoss / hoursPerYear
 	}
-	if l.Striped {
+
+	if layout.Striped {
 		m.adjustForStripedFiles()
 	}
 	groupBytes := m.blockBytes * float64(m.layout.Data)
-	if l.ArrayData > 0 {
+	if layout.ArrayData > 0 {
 		m.adjustForRAIDArrays()
 	}
+
 	m.userBytes = float64(c.Nodes) * float64(c.DisksPerNode) * c.DiskBytes * c.Fill / m.overhead
 	m.groups = m.userBytes / groupBytes
 	return m
@@ -195,6 +220,7 @@ func newClusterModel(c Cluster, l result.Layout) *clusterModel {
 func (m *clusterModel) adjustForStripedFiles() {
 	data, parity := float64(m.layout.Data), float64(m.layout.Spare)
 	m.overhead = 1 + parity*parityBytes(m.FileBytes, data, cellBytes)/m.FileBytes
+
 	groupsPerFile := math.Ceil(m.FileBytes / (data * maxBlockBytes))
 	m.layout.Data = int(min(data, math.Ceil(m.FileBytes/cellBytes)))
 	m.blockBytes = m.FileBytes / groupsPerFile / float64(m.layout.Data)
@@ -205,13 +231,16 @@ func (m *clusterModel) adjustForStripedFiles() {
 func (m *clusterModel) adjustForRAIDArrays() {
 	m.volumesPerNode = float64(m.ArraysPerNode())
 	diskRate := m.failureRate[volumeFailure]
-	a := &m.array
-	a.disks = float64(m.DisksPerNode) / m.volumesPerNode
-	a.rebuildRate = a.disks * diskRate
-	a.rebuildHours = m.DetectionTime.Hours() + m.DiskBytes*m.Fill/(m.RebuildShare*m.diskThroughput())
-	m.failureRate[volumeFailure] = a.rebuildRate * probAtLeastOneEvent((a.disks-1)*diskRate*a.rebuildHours)
-	m.overhead *= 1 + parityBytes(m.blockBytes, a.disks-1, arrayUnit)/m.blockBytes
-	m.errorsPerByte *= probAtLeastOneEvent(a.rebuildRate * a.rebuildHours)
+
+	array := &m.array
+	array.disks = float64(m.DisksPerNode) / m.volumesPerNode
+	array.rebuildRate = array.disks * diskRate
+	array.rebuildHours = m.DetectionTime.Hours() + m.DiskBytes*m.Fill/(m.RebuildShare*m.diskThroughput())
+
+	secondFailure := probAtLeastOneEvent((array.disks - 1) * diskRate * array.rebuildHours)
+	m.failureRate[volumeFailure] = array.rebuildRate * secondFailure
+	m.overhead *= 1 + parityBytes(m.blockBytes, array.disks-1, arrayUnit)/m.blockBytes
+	m.errorsPerByte *= probAtLeastOneEvent(array.rebuildRate * array.rebuildHours)
 }
 
 // parityBytes returns the length of one parity block for dataBytes of striped data. The parity of a
@@ -265,7 +294,7 @@ func (m *clusterModel) writeThroughput(kind failureKind) float64 {
 func (m *clusterModel) estimateRebuild(kind failureKind, bytes float64) Rebuild {
 	failed := m.sizeInNodes(kind)
 	remaining := float64(m.Nodes) - math.Floor(failed)
-	r := Rebuild{Hours: bytes / m.rebuildThroughput(remaining)}
+	rebuild := Rebuild{Hours: bytes / m.rebuildThroughput(remaining)}
 
 	var targets float64 // storage eligible for the rebuilt blocks, measured in nodes
 	switch {
@@ -275,15 +304,17 @@ func (m *clusterModel) estimateRebuild(kind failureKind, bytes float64) Rebuild 
 		// Every other node already holds a block of each redundancy group, so rebuilt blocks must
 		// go to the node whose volume failed.
 		targets = 1 - failed
-		r.Hours = max(r.Hours, bytes/m.writeThroughput(nodeFailure))
+		rebuild.Hours = max(rebuild.Hours, bytes/m.writeThroughput(nodeFailure))
 	}
+
 	free := targets * m.bytesPerComponent(nodeFailure) / m.Fill * (1 - m.Fill)
 	if bytes > free {
-		r.NeedsReplacement = true
-		r.Hours = max(r.Hours, m.ReplacementTime.Hours()+(bytes-free)/m.writeThroughput(kind))
+		rebuild.NeedsReplacement = true
+		rebuild.Hours = max(rebuild.Hours, m.ReplacementTime.Hours()+(bytes-free)/m.writeThroughput(kind))
 	}
-	r.Hours += m.DetectionTime.Hours()
-	return r
+
+	rebuild.Hours += m.DetectionTime.Hours()
+	return rebuild
 }
 
 // rebuildUtilization returns the average fraction of the rebuild bandwidth in use. At 1 or more,

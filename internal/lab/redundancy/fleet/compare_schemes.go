@@ -22,7 +22,8 @@ type SchemeEstimate struct {
 	Estimate
 	// Unfit says why the cluster cannot support the scheme. Estimate is then zero.
 	Unfit string `json:",omitempty"`
-	// LossProbabilityWithout holds LossProbability if one of the Assumptions were zero, in their order.
+	// LossProbabilityWithout holds, for each of the Assumptions in order, what LossProbability
+	// would be if that rate were zero.
 	LossProbabilityWithout []float64
 
 	corners []Estimate // the cached result of estimateCorners
@@ -32,22 +33,24 @@ type SchemeEstimate struct {
 func (c Cluster) CompareSchemes(schemes []result.Scheme, dataPerParity int) *Comparison {
 	// The NameNode forms narrower parity groups if it has too few DataNodes.
 	dataPerParity = min(dataPerParity, max(2, c.Nodes-1))
-	all := &Comparison{Cluster: c}
-	for _, s := range schemes {
-		row := SchemeEstimate{Scheme: s, Layout: s.Layout(dataPerParity)}
+
+	comparison := &Comparison{Cluster: c}
+	for _, scheme := range schemes {
+		row := SchemeEstimate{Scheme: scheme, Layout: scheme.Layout(dataPerParity)}
 		var err error
 		if row.Estimate, err = c.Estimate(row.Layout); err != nil {
 			row.Unfit = err.Error()
 		}
-		for _, a := range Assumptions() {
+
+		for _, assumption := range Assumptions() {
 			without := c
-			a.scale(&without, 0)
+			assumption.scale(&without, 0)
 			e, _ := without.Estimate(row.Layout) // it fits unless the row is unfit
 			row.LossProbabilityWithout = append(row.LossProbabilityWithout, e.LossProbability)
 		}
-		all.Schemes = append(all.Schemes, row)
+		comparison.Schemes = append(comparison.Schemes, row)
 	}
-	return all
+	return comparison
 }
 
 // LookUp returns the estimate of a scheme, or nil if there is none or the scheme does not fit.
@@ -62,7 +65,9 @@ func (c *Comparison) LookUp(s result.Scheme) *SchemeEstimate {
 
 // listFitting returns the schemes that fit the cluster and satisfy match.
 func (c *Comparison) listFitting(match func(SchemeEstimate) bool) []SchemeEstimate {
-	return slices.DeleteFunc(slices.Clone(c.Schemes), func(s SchemeEstimate) bool { return s.Unfit != "" || !match(s) })
+	return slices.DeleteFunc(slices.Clone(c.Schemes), func(s SchemeEstimate) bool {
+		return s.Unfit != "" || !match(s)
+	})
 }
 
 // findLeast returns the first of the schemes with the least cost, or nil if there are none.
@@ -70,7 +75,9 @@ func findLeast(schemes []SchemeEstimate, cost func(Estimate) float64) *SchemeEst
 	if len(schemes) == 0 {
 		return nil
 	}
-	least := slices.MinFunc(schemes, func(a, b SchemeEstimate) int { return cmp.Compare(cost(a.Estimate), cost(b.Estimate)) })
+	least := slices.MinFunc(schemes, func(a, b SchemeEstimate) int {
+		return cmp.Compare(cost(a.Estimate), cost(b.Estimate))
+	})
 	return &least
 }
 
@@ -122,25 +129,34 @@ func (c *Comparison) recommendAcrossNodes(baseline *SchemeEstimate) []Advice {
 	// RAID-5 at both levels is not advised, because the default benchmark does not measure it.
 	isCandidate := func(s SchemeEstimate) bool { return s.Layout.Spare > 0 && s.Scheme != result.RAIDBoth }
 	matchesBaseline := func(s SchemeEstimate) bool {
-		if !isCandidate(s) || s.LossProbability > similarFactor*baseline.LossProbability || s.LostShare() > similarFactor*baseline.LostShare() {
+		if !isCandidate(s) {
 			return false
 		}
-		x := c.CompareLoss(s.Scheme, baseline.Scheme)
-		return x.Risk.Order != Higher && x.Loss.Order != Higher
+		riskier := s.LossProbability > similarFactor*baseline.LossProbability
+		losesMore := s.LostShare() > similarFactor*baseline.LostShare()
+		if riskier || losesMore {
+			return false
+		}
+
+		contrast := c.CompareLoss(s.Scheme, baseline.Scheme)
+		return contrast.Risk.Order != Higher && contrast.Loss.Order != Higher
 	}
 	overhead := func(e Estimate) float64 { return e.Overhead }
 
 	bulk := findLeast(c.listFitting(matchesBaseline), overhead)
-	all := []Advice{{UseCase: BulkData, Scheme: bulk.Scheme}}
+	advice := []Advice{{UseCase: BulkData, Scheme: bulk.Scheme}}
+
 	syncable := c.listFitting(func(s SchemeEstimate) bool { return isCandidate(s) && !s.Layout.Striped })
 	if best := findLeast(syncable, Estimate.LostShare); best != nil {
-		all = append(all, Advice{UseCase: SyncedData, Scheme: best.Scheme})
+		advice = append(advice, Advice{UseCase: SyncedData, Scheme: best.Scheme})
 	}
+
 	if arrays := c.LookUp(result.RAIDReplicas); arrays != nil && matchesBaseline(*arrays) {
-		all = append(all, Advice{UseCase: SlowNetwork, Scheme: arrays.Scheme})
+		advice = append(advice, Advice{UseCase: SlowNetwork, Scheme: arrays.Scheme})
 	}
+
 	if cheapest := findLeast(c.listFitting(isCandidate), overhead); cheapest.Overhead < bulk.Overhead {
-		all = append(all, Advice{UseCase: ScratchData, Scheme: cheapest.Scheme})
+		advice = append(advice, Advice{UseCase: ScratchData, Scheme: cheapest.Scheme})
 	}
-	return all
+	return advice
 }

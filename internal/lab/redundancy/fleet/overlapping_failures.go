@@ -70,6 +70,7 @@ func (m *clusterModel) arrayReadErrorLoss() hourlyLoss {
 	if m.layout.ArrayData == 0 || m.layout.Spare > 0 {
 		return hourlyLoss{}
 	}
+
 	rebuilds := float64(m.Nodes) * m.volumesPerNode * m.array.rebuildRate
 	readErrors := (m.array.disks - 1) * m.DiskBytes * m.Fill * 8 * m.ReadErrorRate
 	return hourlyLoss{
@@ -111,17 +112,18 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 	// lost, and the bytes to rebuild in the surviving groups.
 	var lostGroups, lostShare, rebuildBytes float64
 	for _, before := range s.groups {
-		for _, g := range before.groupsHitByFailure(kind, rack, components) {
-			if g.lost > m.layout.Spare {
-				lostGroups += m.groups * g.share
-				lostShare += g.share * m.lostFraction(kind, g.lost)
+		for _, after := range before.groupsHitByFailure(kind, rack, components) {
+			if after.lost > m.layout.Spare {
+				lostGroups += m.groups * after.share
+				lostShare += after.share * m.lostFraction(kind, after.lost)
 				continue
 			}
-			next.groups = append(next.groups, g)
-			rebuildBytes += m.groups * g.share * float64(g.lost-before.lost) * m.blockBytes
-			if g.lost == m.layout.Spare { // a read error during the rebuild loses one block
+
+			next.groups = append(next.groups, after)
+			rebuildBytes += m.groups * after.share * float64(after.lost-before.lost) * m.blockBytes
+			if after.lost == m.layout.Spare { // a read error during the rebuild loses one block
 				data := float64(m.layout.Data)
-				unreadable := g.share * probAtLeastOneEvent(data*m.blockBytes*m.errorsPerByte)
+				unreadable := after.share * probAtLeastOneEvent(data*m.blockBytes*m.errorsPerByte)
 				lostGroups += m.groups * unreadable
 				lostShare += unreadable / data
 			}
@@ -151,6 +153,7 @@ func (m *clusterModel) componentsAtRisk(s *failureSequence, kind failureKind, ra
 	if rack == len(s.hitNodes) {
 		return float64(m.Racks-rack) * m.nodesPerRack() / m.sizeInNodes(kind)
 	}
+
 	var blocks, share float64
 	for _, g := range s.groups {
 		blocks += g.share * float64(g.onHitRacks[rack])
@@ -162,6 +165,7 @@ func (m *clusterModel) componentsAtRisk(s *failureSequence, kind failureKind, ra
 	case kind == rackFailure:
 		return 1
 	}
+
 	// Assume at least one node per remaining block on this rack, even if the average rack has fewer
 	// nodes.
 	return max(m.nodesPerRack()-s.hitNodes[rack], blocks/share) / m.sizeInNodes(kind)
@@ -175,6 +179,7 @@ func (g affectedGroups) groupsHitByFailure(kind failureKind, rack int, numAtRisk
 		if blocks == 0 {
 			return nil
 		}
+
 		// A volume or node failure destroys one of the redundancy group's blocks on this rack. A
 		// rack failure destroys all of them.
 		occupied, lost := blocks, 1
@@ -187,9 +192,10 @@ func (g affectedGroups) groupsHitByFailure(kind failureKind, rack int, numAtRisk
 		g.onHitRacks[rack] -= lost
 		return []affectedGroups{g}
 	}
+
 	// The failure hits a rack that had none before. Racks that hold equally many blocks of the
 	// redundancy group are handled as one case.
-	var all []affectedGroups
+	var allHit []affectedGroups
 	for i, blocks := range g.elsewhere {
 		if i > 0 && blocks == g.elsewhere[i-1] {
 			continue
@@ -198,15 +204,16 @@ func (g affectedGroups) groupsHitByFailure(kind failureKind, rack int, numAtRisk
 		for i+alike < len(g.elsewhere) && g.elsewhere[i+alike] == blocks {
 			alike++
 		}
+
 		hit := affectedGroups{
 			share:      g.share * float64(alike),
 			lost:       g.lost,
 			onHitRacks: append(slices.Clone(g.onHitRacks), blocks),
 			elsewhere:  slices.Delete(slices.Clone(g.elsewhere), i, i+1),
 		}
-		all = append(all, hit.groupsHitByFailure(kind, rack, numAtRisk)...)
+		allHit = append(allHit, hit.groupsHitByFailure(kind, rack, numAtRisk)...)
 	}
-	return all
+	return allHit
 }
 
 // lostFraction returns the unreadable fraction of a redundancy group's user data once it has lost

@@ -13,8 +13,9 @@ type rackSpread struct {
 // racks, and how common each is. TestRackSpreadsMatchNameNode compares this with a real cluster.
 func (m *clusterModel) rackDistributions() []rackSpread {
 	blocks := m.layout.NodesPerStripe()
+	threeReplicas := !m.layout.Striped && m.layout.Data == 1 && blocks == 3
 	switch {
-	case !m.layout.Striped && m.layout.Data == 1 && blocks == 3 && m.Racks > 2:
+	case threeReplicas && m.Racks > 2:
 		// The third replica goes to the rack of the second, if that rack has another node.
 		paired := min(1, 2*float64(m.Nodes-m.Racks)/float64(m.Nodes))
 		all := []rackSpread{{[]int{2, 1}, paired}, {[]int{1, 1, 1}, 1 - paired}}
@@ -22,6 +23,8 @@ func (m *clusterModel) rackDistributions() []rackSpread {
 	case m.hasParityGroupsOnFewRacks() && float64(m.Nodes)-m.nodesPerRack() >= float64(blocks-1):
 		return m.enumerateRackDistributions(make([]int, m.Racks-1), m.layout.Data, 1, nil)
 	}
+
+	// In all other cases, the blocks are spread over the racks as evenly as possible.
 	even := make([]int, min(blocks, m.Racks))
 	for i := range blocks {
 		even[i%len(even)]++
@@ -54,6 +57,8 @@ func (m *clusterModel) enumerateRackDistributions(
 		spreads[i].share += probability
 		return spreads
 	}
+
+	// The next block goes to a rack with a probability in proportion to the rack's free nodes.
 	var freeNodes float64
 	for _, n := range blocksPerRack {
 		freeNodes += max(0, m.nodesPerRack()-float64(n))
@@ -61,7 +66,8 @@ func (m *clusterModel) enumerateRackDistributions(
 	for rack, n := range blocksPerRack {
 		if free := m.nodesPerRack() - float64(n); free > 0 {
 			blocksPerRack[rack]++
-			spreads = m.enumerateRackDistributions(blocksPerRack, remaining-1, probability*free/freeNodes, spreads)
+			spreads = m.enumerateRackDistributions(blocksPerRack, remaining-1,
+				probability*free/freeNodes, spreads)
 			blocksPerRack[rack]--
 		}
 	}
