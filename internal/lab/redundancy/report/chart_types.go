@@ -21,11 +21,11 @@ type barSegment struct {
 }
 
 func (b bar) totalValue() float64 {
-	var s float64
+	var total float64
 	for _, p := range b.parts {
-		s += p.value
+		total += p.value
 	}
-	return s
+	return total
 }
 
 // maxPlottedValue returns the larger of the bar's total and the top of its min-max range.
@@ -48,62 +48,73 @@ const (
 )
 
 // newBarChart draws groups of horizontal bars on a common scale, or returns the zero Chart if none.
-func newBarChart(name, title, desc, axis string, legend []legendEntry, groups []barGroup) Chart {
+func newBarChart(name, title, desc, axisTitle string, legend []legendEntry, groups []barGroup) Chart {
 	if len(groups) == 0 {
 		return Chart{}
 	}
+
 	return renderChart(name, title, desc, func(c *canvas) {
 		c.drawLegend(legend)
+
 		left, top := 0.0, 0.0
-		for _, g := range groups {
+		for _, group := range groups {
 			if !c.isNarrow() {
-				left = max(left, textWidth(g.name)+12)
+				left = max(left, textWidth(group.name)+12)
 			}
-			for _, b := range g.bars {
+			for _, b := range group.bars {
 				top = max(top, b.maxPlottedValue())
 			}
 		}
-		scale := axisTicks(top)
-		end := scale[len(scale)-1]
-		plot := c.w - left - 16
-		for _, g := range groups { // narrow the plot until every label fits after its bar
-			for _, b := range g.bars {
+		ticks := axisTicks(top)
+		axisEnd := ticks[len(ticks)-1]
+
+		// Narrow the plot until every label fits after its bar.
+		plotWidth := c.w - left - 16
+		for _, group := range groups {
+			for _, b := range group.bars {
 				if v := b.maxPlottedValue(); v > 0 {
-					plot = min(plot, (c.w-left-textWidth(b.label)-10)*end/v)
+					plotWidth = min(plotWidth, (c.w-left-textWidth(b.label)-10)*axisEnd/v)
 				}
 			}
 		}
-		plot = max(plot, 40)
-		x := func(v float64) float64 { return left + plot*v/end }
+		plotWidth = max(plotWidth, 40)
+
+		// Draw the bars first, on a canvas of their own: they determine the height of the grid, but
+		// must appear on top of it.
+		x := func(v float64) float64 { return left + plotWidth*v/axisEnd }
 		begin, y := c.h, c.h+8
 		body := &canvas{w: c.w}
-		for _, g := range groups {
-			y = body.drawBarGroup(g, left, y, x)
+		for _, group := range groups {
+			y = body.drawBarGroup(group, left, y, x)
 		}
-		for _, v := range scale {
+
+		for _, v := range ticks {
 			c.drawLine(x(v), begin, x(v), y-groupGap+8, "grid")
-			if v == 0 || plot/float64(len(scale)-1) > textWidth(formatTick(end)) {
+			if v == 0 || plotWidth/float64(len(ticks)-1) > textWidth(formatTick(axisEnd)) {
 				c.drawText(max(x(v), 4), y+8, "middle", "t s", formatTick(v))
 			}
 		}
 		c.b.WriteString(body.b.String())
-		c.drawAxisTitle(left, left+plot, y+26, axis)
+		c.drawAxisTitle(left, left+plotWidth, y+26, axisTitle)
 	})
 }
 
 // drawBarGroup draws a group of bars at the vertical position y, and returns the y below it.
-func (c *canvas) drawBarGroup(g barGroup, left, y float64, valueToX func(float64) float64) float64 {
+func (c *canvas) drawBarGroup(group barGroup, left, y float64, valueToX func(float64) float64) float64 {
 	if c.isNarrow() {
-		c.drawText(0, y+9, "start", "t b", g.name)
+		c.drawText(0, y+9, "start", "t b", group.name)
 		y += 15
 	}
-	first := y
-	for _, b := range g.bars {
-		at := 0.0
-		for _, p := range b.parts {
-			c.drawRect(valueToX(at), y, valueToX(at+p.value)-valueToX(at), barThickness-3, p.class, p.tip)
-			at += p.value
+
+	groupTop := y
+	for _, b := range group.bars {
+		stacked := 0.0
+		for _, part := range b.parts {
+			c.drawRect(valueToX(stacked), y, valueToX(stacked+part.value)-valueToX(stacked),
+				barThickness-3, part.class, part.tip)
+			stacked += part.value
 		}
+
 		if b.high > b.low && len(b.parts) > 0 {
 			c.drawLine(valueToX(b.low), y+7, valueToX(b.high), y+7, "range")
 			c.drawLine(valueToX(b.low), y+4, valueToX(b.low), y+10, "range")
@@ -112,8 +123,9 @@ func (c *canvas) drawBarGroup(g barGroup, left, y float64, valueToX func(float64
 		c.drawText(valueToX(b.maxPlottedValue())+6, y+11.5, "start", "t v", b.label)
 		y += barThickness
 	}
+
 	if !c.isNarrow() {
-		c.drawText(left-10, (first+y)/2+3, "end", "t", g.name)
+		c.drawText(left-10, (groupTop+y)/2+3, "end", "t", group.name)
 	}
 	return y + groupGap
 }
@@ -129,24 +141,26 @@ type point struct {
 }
 
 // newScatterChart draws points on linear axes from 0, or returns the zero Chart if there are none.
-func newScatterChart(name, title, desc, xAxis, yAxis string, legend []legendEntry, points []point) Chart {
+func newScatterChart(
+	name, title, desc, xAxis, yAxis string, legend []legendEntry, points []point,
+) Chart {
 	if len(points) == 0 {
 		return Chart{}
 	}
+
 	return renderChart(name, title, desc, func(c *canvas) {
 		c.drawLegend(legend)
+
 		var xTop, yTop float64
 		for _, p := range points {
 			xTop, yTop = max(xTop, p.x), max(yTop, p.y, p.high)
 		}
 		frame := box{0, c.h + 10, c.w, c.h + 310}
 		c.drawScatterPlot(frame, points, axis{axisTicks(xTop), formatTick}, axis{axisTicks(yTop), formatTick})
-		fmt.Fprintf(
-			&c.b,
+
+		fmt.Fprintf(&c.b,
 			`<text transform="translate(13 %.1f) rotate(-90)" text-anchor="middle" class="t s">%s</text>`+"\n",
-			(frame.top+frame.bottom)/2,
-			html.EscapeString(yAxis),
-		)
+			(frame.top+frame.bottom)/2, html.EscapeString(yAxis))
 		c.drawAxisTitle(scatterMargin, c.w, frame.bottom+38, xAxis)
 	})
 }
@@ -171,6 +185,7 @@ func (c *canvas) drawScatterPlot(frame box, points []point, xAxis, yAxis axis) {
 	left, right := frame.left+scatterMargin, frame.right-24
 	x := func(v float64) float64 { return left + (right-left)*xAxis.locate(v) }
 	y := func(v float64) float64 { return frame.bottom - (frame.bottom-frame.top)*yAxis.locate(v) }
+
 	for _, v := range xAxis.ticks {
 		c.drawLine(x(v), frame.top, x(v), frame.bottom, "grid")
 		c.drawText(x(v), frame.bottom+18, "middle", "t s", xAxis.format(v))
@@ -179,6 +194,7 @@ func (c *canvas) drawScatterPlot(frame box, points []point, xAxis, yAxis axis) {
 		c.drawLine(left, y(v), right, y(v), "grid")
 		c.drawText(left-8, y(v)+4, "end", "t s", yAxis.format(v))
 	}
+
 	var occupied []box
 	for _, p := range points {
 		at := x(p.x)
@@ -188,6 +204,8 @@ func (c *canvas) drawScatterPlot(frame box, points []point, xAxis, yAxis axis) {
 		c.drawMarker(at, y(p.y), p.square, p.class, p.tip)
 		occupied = append(occupied, box{at - 7, y(p.y) - 7, at + 7, y(p.y) + 7})
 	}
+
+	// Place the labels after all markers, so that no label covers a marker.
 	for i, p := range slices.Backward(points) {
 		if p.label != "" {
 			bounds := box{left, frame.top - 8, frame.right, frame.bottom + 6}
@@ -205,59 +223,67 @@ type dumbbell struct {
 }
 
 // newDumbbellChart draws one pair of connected markers per row, on a logarithmic axis.
-func newDumbbellChart(name, title, desc, axis string, legend []legendEntry, lines []dumbbell) Chart {
+func newDumbbellChart(name, title, desc, axisTitle string, legend []legendEntry, rows []dumbbell) Chart {
 	return renderChart(name, title, desc, func(c *canvas) {
 		c.drawLegend(legend)
+
 		left := 0.0
 		right := 0.0
-		thick := 32.0
+		rowHeight := 32.0
 		var values []float64
-		for _, l := range lines {
-			values = append(values, l.hollow, l.full)
-			left, right = max(left, textWidth(l.name)+12), max(right, textWidth(l.label)+16)
+		for _, row := range rows {
+			values = append(values, row.hollow, row.full)
+			left = max(left, textWidth(row.name)+12)
+			right = max(right, textWidth(row.label)+16)
 		}
 		if c.isNarrow() { // on phones, put the row's name and label above its markers
 			left = 6
 			right = 10
-			thick = 44
+			rowHeight = 44
 		}
+
 		low, high := enclosingPowersOfTen(values)
-		plot := c.w - left - right - 10
-		x := func(v float64) float64 { return left + 10 + (plot-10)*(math.Log10(v)-low)/(high-low) }
-		begin := c.h
-		bottom := begin + thick*float64(len(lines)) + 8
-		step := math.Ceil((high - low) / math.Min(10, math.Floor(plot/42)))
-		for d := low; d <= high; d += step {
-			at := x(math.Pow(10, d))
-			c.drawLine(at, begin, at, bottom, "grid")
-			c.drawPowerOfTenLabel(at, bottom+17, d)
+		plotWidth := c.w - left - right - 10
+		x := func(v float64) float64 {
+			return left + 10 + (plotWidth-10)*(math.Log10(v)-low)/(high-low)
 		}
-		for i, l := range lines {
-			y := begin + 24 + thick*float64(i)
+
+		begin := c.h
+		bottom := begin + rowHeight*float64(len(rows)) + 8
+		step := math.Ceil((high - low) / math.Min(10, math.Floor(plotWidth/42)))
+		for exponent := low; exponent <= high; exponent += step {
+			at := x(math.Pow(10, exponent))
+			c.drawLine(at, begin, at, bottom, "grid")
+			c.drawPowerOfTenLabel(at, bottom+17, exponent)
+		}
+
+		for i, row := range rows {
+			y := begin + 24 + rowHeight*float64(i)
 			if c.isNarrow() {
-				c.drawText(0, y-6, "start", "t b", l.name)
-				c.drawText(c.w-2, y-6, "end", "t v", l.label)
+				c.drawText(0, y-6, "start", "t b", row.name)
+				c.drawText(c.w-2, y-6, "end", "t v", row.label)
 				y += 10
 			} else {
-				c.drawText(left-8, y+4, "end", "t", l.name)
-				c.drawText(c.w-right+10, y+4, "start", "t v", l.label)
+				c.drawText(left-8, y+4, "end", "t", row.name)
+				c.drawText(c.w-right+10, y+4, "start", "t v", row.label)
 			}
-			c.drawDumbbell(l, x, y)
+			c.drawDumbbell(row, x, y)
 		}
-		c.drawAxisTitle(left, left+plot, bottom+36, axis)
+
+		c.drawAxisTitle(left, left+plotWidth, bottom+36, axisTitle)
 	})
 }
 
 // drawDumbbell draws the two markers of a row and the line between them.
-func (c *canvas) drawDumbbell(l dumbbell, valueToX func(float64) float64, y float64) {
-	if l.hollow > 0 && l.full > 0 {
-		c.drawLine(valueToX(l.hollow), y, valueToX(l.full), y, "span "+l.class)
+func (c *canvas) drawDumbbell(row dumbbell, valueToX func(float64) float64, y float64) {
+	if row.hollow > 0 && row.full > 0 {
+		c.drawLine(valueToX(row.hollow), y, valueToX(row.full), y, "span "+row.class)
 	}
-	if l.hollow > 0 {
-		c.drawMarker(valueToX(l.hollow), y, false, "hollow "+l.class, l.tips[0])
+	if row.hollow > 0 {
+		c.drawMarker(valueToX(row.hollow), y, false, "hollow "+row.class, row.tips[0])
 	}
-	if l.full > 0 {
-		c.drawMarker(valueToX(l.full), y, false, l.class, l.tips[1])
+	if row.full > 0 {
+		c.drawMarker(valueToX(row.full), y, false, row.class, row.tips[1])
 	}
 }
 
@@ -270,6 +296,7 @@ func enclosingPowersOfTen(values []float64) (low, high float64) {
 			high = max(high, math.Ceil(math.Log10(v)+0.01))
 		}
 	}
+
 	if math.IsInf(low, 0) {
 		return 0, 1
 	}
@@ -281,5 +308,8 @@ func (c *canvas) drawPowerOfTenLabel(x, y, exponent float64) {
 		c.drawText(x, y, "middle", "t s", formatTick(math.Pow(10, exponent)))
 		return
 	}
-	fmt.Fprintf(&c.b, `<text x="%.1f" y="%.1f" text-anchor="middle" class="t s">10<tspan dy="-4" class="up">%.0f</tspan></text>`+"\n", x, y, exponent)
+	fmt.Fprintf(&c.b,
+		`<text x="%.1f" y="%.1f" text-anchor="middle" class="t s">`+
+			`10<tspan dy="-4" class="up">%.0f</tspan></text>`+"\n",
+		x, y, exponent)
 }

@@ -31,23 +31,34 @@ func formatChance(p float64) string {
 // overhead of each scheme. The panels are side by side, or one above the other on a phone.
 func (r *Report) durabilityCostChart() Chart {
 	panels := make([][]point, len(durabilityMeasures))
-	for _, s := range r.Run.Schemes {
-		e := r.Fleet.LookUp(s.Scheme)
-		if e == nil || s.Space.Ratio == 0 || e.LossProbability <= 0 || e.LostBytes <= 0 {
+	for _, scheme := range r.Run.Schemes {
+		estimate := r.Fleet.LookUp(scheme.Scheme)
+		if estimate == nil || scheme.Space.Ratio == 0 {
 			continue
 		}
-		class := cmp.Or(map[string]string{"Software": "s-1", "Hardware-style": "s-2"}[s.Scheme.Family()], "c-ink")
-		for i, m := range durabilityMeasures {
+		if estimate.LossProbability <= 0 || estimate.LostBytes <= 0 {
+			continue // a logarithmic axis cannot show zero
+		}
+
+		familyClasses := map[string]string{"Software": "s-1", "Hardware-style": "s-2"}
+		class := cmp.Or(familyClasses[scheme.Scheme.Family()], "c-ink")
+		for i, measure := range durabilityMeasures {
+			loss := measure.get(estimate.Estimate)
 			panels[i] = append(panels[i], point{
-				x: s.Space.Ratio, y: -math.Log10(m.get(e.Estimate)), class: class, square: class == "s-2",
-				label: capitalize(s.Title),
-				tip:   fmt.Sprintf("%s: %s at %s storage", s.Title, m.format(m.get(e.Estimate)), formatRatio(s.Space.Ratio)),
+				x:      scheme.Space.Ratio,
+				y:      -math.Log10(loss),
+				class:  class,
+				square: class == "s-2",
+				label:  capitalize(scheme.Title),
+				tip: fmt.Sprintf("%s: %s at %s storage",
+					scheme.Title, measure.format(loss), formatRatio(scheme.Space.Ratio)),
 			})
 		}
 	}
 	if panels[0] == nil {
 		return Chart{}
 	}
+
 	const desc = "Two panels with one point for each scheme: the chance of any loss, and the expected loss. " +
 		"Storage overhead increases to the right, and both measures of loss decrease upward."
 	return renderChart("durability", "Durability against cost", desc, func(c *canvas) {
@@ -55,23 +66,33 @@ func (r *Report) durabilityCostChart() Chart {
 			{class: "s-2", text: "hardware-style", mark: true, square: true},
 			{class: "s-1", text: "software", mark: true},
 		})
+
 		top := c.h
-		for i, m := range durabilityMeasures {
+		for i, measure := range durabilityMeasures {
 			frame := box{0, c.h + 30, c.w, c.h + 330}
 			if !c.isNarrow() {
 				frame = box{float64(i) * c.w / 2, top + 30, float64(i+1) * c.w / 2, top + 330}
 			}
+
 			overhead, low, high := 0.0, math.Inf(1), 0.0
 			for _, p := range panels[i] {
-				overhead, low, high = max(overhead, p.x), min(low, p.y), max(high, p.y)
+				overhead = max(overhead, p.x)
+				low, high = min(low, p.y), max(high, p.y)
 			}
-			c.drawText(frame.left+scatterMargin, frame.top-16, "start", "t b", m.title)
+
+			c.drawText(frame.left+scatterMargin, frame.top-16, "start", "t b", measure.title)
+			formatOverhead := func(v float64) string { return formatTick(v) + "x" }
+			formatExponent := func(v float64) string {
+				return trimTrailingZeros(measure.format(math.Pow10(-int(v))))
+			}
 			c.drawScatterPlot(frame, panels[i],
-				axis{listTicks(1, overhead, 0.5), func(v float64) string { return formatTick(v) + "x" }},
-				axis{listTicks(math.Floor(low), high, 1), func(v float64) string { return trimTrailingZeros(m.format(math.Pow10(-int(v)))) }})
+				axis{listTicks(1, overhead, 0.5), formatOverhead},
+				axis{listTicks(math.Floor(low), high, 1), formatExponent})
 			c.h = frame.bottom + 26
 		}
-		c.drawAxisTitle(0, c.w, c.h+14, "Bytes on disk per byte of data. Left is cheaper, and up is more durable.")
+
+		c.drawAxisTitle(0, c.w, c.h+14,
+			"Bytes on disk per byte of data. Left is cheaper, and up is more durable.")
 	})
 }
 
@@ -88,8 +109,8 @@ func listTicks(low, high, step float64) []float64 {
 // box is a rectangle on a canvas.
 type box struct{ left, top, right, bottom float64 }
 
-func (bo box) overlaps(b box) bool {
-	return bo.left < b.right && b.left < bo.right && bo.top < b.bottom && b.top < bo.bottom
+func (b box) overlaps(other box) bool {
+	return b.left < other.right && other.left < b.right && b.top < other.bottom && other.top < b.bottom
 }
 
 // drawLabelNear draws text at the nearest position around the marker at (x, y) that lies within
@@ -101,10 +122,12 @@ func (c *canvas) drawLabelNear(x, y float64, text string, bounds box, occupied [
 	for _, offset := range []float64{0, -15, 15, -6, 6, -30, 30} {
 		for _, left := range []float64{centered, x + 10, x - 10 - width} {
 			label := box{left, y + offset - 7, left + width, y + offset + 7}
-			if label.left < bounds.left || label.right > bounds.right || label.top < bounds.top ||
-				label.bottom > bounds.bottom || slices.ContainsFunc(occupied, label.overlaps) {
+			outside := label.left < bounds.left || label.right > bounds.right ||
+				label.top < bounds.top || label.bottom > bounds.bottom
+			if outside || slices.ContainsFunc(occupied, label.overlaps) {
 				continue
 			}
+
 			// Right-align a label left of its marker, as its width is only estimated.
 			switch {
 			case left < x-width:

@@ -18,108 +18,152 @@ func (r *Report) listEstimates() (list []fleet.SchemeEstimate) {
 }
 
 func (r *Report) fleetDurabilityTable() Table {
-	c := r.Fleet.Cluster
-	t := Table{
-		Name: "fleet", Title: "Modeled durability",
-		Head: []string{"scheme", "user data", "disk rebuilt after", "node rebuilt after", "annual risk", "expected loss/PB"},
-		Note: fmt.Sprintf("The same figures as from fs redundancy estimate --datanodes %d --racks %d --disks %d. "+
-			"Risk is the chance of losing any data, even one block. The expected loss per year is an average, which a "+
-			"rare but large loss can dominate.", c.Nodes, c.Racks, c.DisksPerNode),
+	cluster := r.Fleet.Cluster
+	table := Table{
+		Name:  "fleet",
+		Title: "Modeled durability",
+		Head: []string{
+			"scheme", "user data", "disk rebuilt after", "node rebuilt after", "annual risk", "expected loss/PB",
+		},
+		Note: fmt.Sprintf("The same figures as from fs redundancy estimate "+
+			"--datanodes %d --racks %d --disks %d. "+
+			"Risk is the chance of losing any data, even one block. "+
+			"The expected loss per year is an average, which a rare but large loss can dominate.",
+			cluster.Nodes, cluster.Racks, cluster.DisksPerNode),
 	}
-	formatHours := func(r fleet.Rebuild) string { return formatIf(r.Hours > 0, formatSeconds(3600*r.Hours)) }
-	for _, e := range r.listEstimates() {
-		t.Rows = append(t.Rows, []string{
-			e.Scheme.Title(), formatBytes(e.UserBytes), formatHours(e.DiskRebuild), formatHours(e.NodeRebuild),
-			FormatRisk(e.LossProbability), FormatLossPerPB(e.LostShare()),
+
+	formatHours := func(rebuild fleet.Rebuild) string {
+		return formatIf(rebuild.Hours > 0, formatSeconds(3600*rebuild.Hours))
+	}
+	for _, estimate := range r.listEstimates() {
+		table.Rows = append(table.Rows, []string{
+			estimate.Scheme.Title(),
+			formatBytes(estimate.UserBytes),
+			formatHours(estimate.DiskRebuild),
+			formatHours(estimate.NodeRebuild),
+			FormatRisk(estimate.LossProbability),
+			FormatLossPerPB(estimate.LostShare()),
 		})
 	}
-	return t
+	return table
 }
 
 // failureRatesTable returns the assumed failure rates with their plausible ranges and sources.
 func (r *Report) failureRatesTable() Table {
-	t := Table{
-		Name: "rates", Title: "Assumed failure rates", Head: []string{"failure", "assumed", "low end", "high end", "source"},
-		Note: "The ends of the plausible ranges are our choice. The detection time is the NameNode's default. " +
-			"The hardware, the file size, the share of bandwidth for rebuilds and the replacement time are our guesses.",
+	table := Table{
+		Name:  "rates",
+		Title: "Assumed failure rates",
+		Head:  []string{"failure", "assumed", "low end", "high end", "source"},
+		Note: "The ends of the plausible ranges are our choice. " +
+			"The detection time is the NameNode's default. The hardware, the file size, " +
+			"the share of bandwidth for rebuilds and the replacement time are our guesses.",
 	}
+
 	for _, a := range fleet.Assumptions() {
 		low, high := a.FindRange(r.Fleet.Cluster)
-		t.Rows = append(t.Rows, []string{a.Name, a.Format(r.Fleet.Cluster), a.Format(low), a.Format(high), a.Source})
+		table.Rows = append(table.Rows, []string{
+			a.Name, a.Format(r.Fleet.Cluster), a.Format(low), a.Format(high), a.Source,
+		})
 	}
-	return t
+	return table
 }
 
 // newEqualCostTable returns the figures behind the verdict: how each hardware-style scheme compares
 // with software redundancy that takes no more space.
 func newEqualCostTable(c *fleet.Comparison) Table {
-	t := Table{
-		Name: "equal-cost", Title: "Loss relative to software at equal or lower cost",
-		Head: []string{"scheme", "relative to", "annual risk", "expected loss", "winner"},
+	table := Table{
+		Name:  "equal-cost",
+		Title: "Loss relative to software at equal or lower cost",
+		Head:  []string{"scheme", "relative to", "annual risk", "expected loss", "winner"},
 		Note: "Each ratio is for the assumed failure rates, followed by its range " +
 			"at their plausible extremes.",
 	}
-	describe := func(e *fleet.SchemeEstimate) string { return e.Scheme.Title() + " (" + formatRatio(e.Overhead) + ")" }
+
+	describe := func(e *fleet.SchemeEstimate) string {
+		return e.Scheme.Title() + " (" + formatRatio(e.Overhead) + ")"
+	}
 	for _, scheme := range []result.Scheme{result.RAIDNode, result.RAIDReplicas} {
 		hardware := c.LookUp(scheme)
 		if hardware == nil {
 			continue
 		}
+
 		row := []string{describe(hardware), "no software scheme is as cheap", emptyCell, emptyCell, emptyCell}
 		if software := c.FindBestSoftware(hardware.Overhead); software != nil {
-			x := c.CompareLoss(scheme, software.Scheme)
-			row = []string{describe(hardware), describe(software), formatRatioWithRange(x.Risk),
-				formatRatioWithRange(x.Loss), nameWinner(scheme, software.Scheme, x)}
+			contrast := c.CompareLoss(scheme, software.Scheme)
+			row = []string{
+				describe(hardware),
+				describe(software),
+				formatRatioWithRange(contrast.Risk),
+				formatRatioWithRange(contrast.Loss),
+				nameWinner(scheme, software.Scheme, contrast),
+			}
 		}
-		t.Rows = append(t.Rows, row)
+		table.Rows = append(table.Rows, row)
 	}
-	return t
+	return table
 }
 
 // contrastTable returns the figures behind the recommendations: how each scheme compares with the
 // baseline over the plausible range of the failure rates.
 func (r *Report) contrastTable() Table {
-	t := Table{
-		Name: "contrast", Title: "Loss relative to a software scheme", Head: []string{"scheme", "annual risk", "expected loss", "conclusion"},
+	table := Table{
+		Name:  "contrast",
+		Title: "Loss relative to a software scheme",
+		Head:  []string{"scheme", "annual risk", "expected loss", "conclusion"},
 		Note: "Each ratio is for the assumed failure rates, followed by its range " +
 			"at their plausible extremes. " +
 			"A scheme is safer only if neither ratio ever exceeds 1.",
 	}
+
 	baseline := r.Fleet.FindBaseline()
 	if baseline == nil {
-		return t
+		return table
 	}
-	t.Title = "Loss relative to " + baseline.Scheme.Title()
-	for _, e := range r.listEstimates() {
-		if e.Scheme == baseline.Scheme {
+	table.Title = "Loss relative to " + baseline.Scheme.Title()
+
+	for _, estimate := range r.listEstimates() {
+		if estimate.Scheme == baseline.Scheme {
 			continue
 		}
-		x := r.Fleet.CompareLoss(e.Scheme, baseline.Scheme)
+
+		contrast := r.Fleet.CompareLoss(estimate.Scheme, baseline.Scheme)
 		conclusion := map[fleet.Order]string{
-			fleet.Lower: "safer", fleet.Similar: "about as safe", fleet.Higher: "less safe", fleet.Depends: "the measures disagree",
-		}[x.Order()]
-		if x.Risk.Order == fleet.Depends || x.Loss.Order == fleet.Depends {
-			conclusion = "depends on " + nameDecidingAssumptions(x)
+			fleet.Lower:   "safer",
+			fleet.Similar: "about as safe",
+			fleet.Higher:  "less safe",
+			fleet.Depends: "the measures disagree",
+		}[contrast.Order()]
+		if contrast.Risk.Order == fleet.Depends || contrast.Loss.Order == fleet.Depends {
+			conclusion = "depends on " + nameDecidingAssumptions(contrast)
 		}
-		t.Rows = append(t.Rows, []string{e.Scheme.Title(), formatRatioWithRange(x.Risk), formatRatioWithRange(x.Loss), conclusion})
+		table.Rows = append(table.Rows, []string{
+			estimate.Scheme.Title(),
+			formatRatioWithRange(contrast.Risk),
+			formatRatioWithRange(contrast.Loss),
+			conclusion,
+		})
 	}
-	return t
+	return table
 }
 
 func (r *Report) assumptionsTable() Table {
-	t := Table{
-		Name: "assumptions", Title: "Annual risk without each kind of failure", Head: []string{"scheme", "with all"},
-		Note: "A large drop shows what a scheme is most vulnerable to.",
+	table := Table{
+		Name:  "assumptions",
+		Title: "Annual risk without each kind of failure",
+		Head:  []string{"scheme", "with all"},
+		Note:  "A large drop shows what a scheme is most vulnerable to.",
 	}
 	for _, a := range fleet.Assumptions() {
-		t.Head = append(t.Head, "no "+a.Name)
+		table.Head = append(table.Head, "no "+a.Name)
 	}
-	for _, e := range r.listEstimates() {
-		row := []string{e.Scheme.Title(), FormatRisk(e.LossProbability)}
-		for _, p := range e.LossProbabilityWithout {
+
+	for _, estimate := range r.listEstimates() {
+		row := []string{estimate.Scheme.Title(), FormatRisk(estimate.LossProbability)}
+		for _, p := range estimate.LossProbabilityWithout {
 			row = append(row, FormatRisk(p))
 		}
-		t.Rows = append(t.Rows, row)
+		table.Rows = append(table.Rows, row)
 	}
-	return t
+	return table
 }

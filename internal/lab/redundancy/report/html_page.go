@@ -66,9 +66,9 @@ var chartGuides = map[string]struct {
 		"block like a whole cluster, whereas a rare but large loss can dominate the expected loss.", nil},
 	"space": {"With RAID-5 across nodes, a client writes two replicas, and the second is later replaced " +
 		"by parity in the background.", nil},
-	"speed": {"The second bar is with a node lost, or a disk for schemes that cannot survive a node. The thin " +
-		"line is the range over all rounds. A degraded read from a parity group needs all its other " +
-		"blocks, whereas a replicated read needs only another replica.", []string{"speed"}},
+	"speed": {"The second bar is with a node lost, or a disk for schemes that cannot survive a node. " +
+		"The thin line is the range over all rounds. A degraded read from a parity group needs all " +
+		"its other blocks, whereas a replicated read needs only another replica.", []string{"speed"}},
 	"cost": {"The figures include the background encoding of replicas into parity.", []string{"costs"}},
 	"moved": {"Re-replication reads and sends one byte per lost byte. Reconstruction reads one byte from " +
 		"each of k other blocks. An array reads as much, but uses no network.", []string{"repair"}},
@@ -81,7 +81,7 @@ var chartGuides = map[string]struct {
 // WriteHTML writes the report as a self-contained HTML page. It begins with the verdict, the
 // recommendations, the summary tables and the chart of durability against cost.
 func (r *Report) WriteHTML(w io.Writer) error {
-	parts := r.indexTablesAndCharts()
+	content := r.indexTablesAndCharts()
 	p := page{
 		Title:   "Hardware or software redundancy?",
 		Command: "fs redundancy",
@@ -96,28 +96,48 @@ func (r *Report) WriteHTML(w io.Writer) error {
 			p.Sections = append(p.Sections, s)
 		}
 	}
-	p.When = fmt.Sprintf("Measured on %s, in %s.", r.Run.Begun.UTC().Format("2 January 2006, 15:04 UTC"), formatSeconds(r.Run.Seconds))
-	add(section{ID: "summary", Title: "Summary"}, parts.lookupTables("equal-cost"),
-		parts.lookupTables("summary"), parts.lookupCharts("durability"), parts.lookupTables("performance"))
-	add(section{ID: "method", Title: "Method", Facts: r.describeBenchmarkSetup(),
+	p.When = fmt.Sprintf("Measured on %s, in %s.",
+		r.Run.Begun.UTC().Format("2 January 2006, 15:04 UTC"), formatSeconds(r.Run.Seconds))
+
+	add(section{ID: "summary", Title: "Summary"},
+		content.lookupTables("equal-cost"),
+		content.lookupTables("summary"),
+		content.lookupCharts("durability"),
+		content.lookupTables("performance"))
+
+	method := section{
+		ID:    "method",
+		Title: "Method",
+		Facts: r.describeBenchmarkSetup(),
 		Text: "Each scheme runs on its own cluster with a real NameNode, DataNodes and clients. Disks and " +
 			"links are emulated at low rates, so that they are the bottleneck. Expected losses are " +
 			"calculated from the cluster's block placement, and live faults check the calculation. The " +
-			"disk rebuild may use a fifth of each disk and link. The arrays never overwrite a stripe, so they " +
-			"have neither the write hole of RAID-5 nor its read-modify-write penalty. A " +
+			"disk rebuild may use a fifth of each disk and link. The arrays never overwrite a stripe, " +
+			"so they have neither the write hole of RAID-5 nor its read-modify-write penalty. A " +
 			"controller acknowledges small synced writes from its battery-backed cache; the arrays " +
-			"append them to a log on every disk. " + r.describeRepetitions()},
-		parts.lookupTables("loss-disk", "loss-node", "loss-rack", "live"))
-	costs := parts.lookupCharts("space", "cost")
-	if !r.Run.Setup.Full {
-		costs = parts.lookupTables("costs")
+			"append them to a log on every disk. " + r.describeRepetitions(),
 	}
-	add(section{ID: "costs", Title: "Costs"}, costs, parts.lookupTables("small", "array"))
+	add(method, content.lookupTables("loss-disk", "loss-node", "loss-rack", "live"))
+
+	// Only a full run has the charts of the costs.
+	costs := content.lookupCharts("space", "cost")
+	if !r.Run.Setup.Full {
+		costs = content.lookupTables("costs")
+	}
+	add(section{ID: "costs", Title: "Costs"}, costs, content.lookupTables("small", "array"))
+
 	add(section{ID: "failures", Title: "Performance after a failure"},
-		parts.lookupCharts("speed", "time", "moved"), parts.lookupTables("slow", "latency", "notes"))
-	add(section{ID: "fleet", Title: "Reliability model", Facts: r.describeModeledCluster(),
-		Text: "The model has the cluster of this run, with full-size hardware."},
-		parts.lookupTables("fleet", "rates", "contrast", "assumptions"), parts.lookupCharts("danger"))
+		content.lookupCharts("speed", "time", "moved"),
+		content.lookupTables("slow", "latency", "notes"))
+
+	model := section{
+		ID:    "fleet",
+		Title: "Reliability model",
+		Facts: r.describeModeledCluster(),
+		Text:  "The model has the cluster of this run, with full-size hardware.",
+	}
+	add(model, content.lookupTables("fleet", "rates", "contrast", "assumptions"), content.lookupCharts("danger"))
+
 	return p.writeHTML(w)
 }
 
@@ -129,32 +149,33 @@ type contentIndex struct {
 }
 
 func (r *Report) indexTablesAndCharts() contentIndex {
-	p := contentIndex{map[string]Table{}, map[string]Chart{}}
+	index := contentIndex{map[string]Table{}, map[string]Chart{}}
 	for _, t := range r.Tables() {
-		p.tables[t.Name] = t
+		index.tables[t.Name] = t
 	}
 	for _, c := range r.Charts() {
-		p.charts[c.Name] = c
+		index.charts[c.Name] = c
 	}
-	return p
+	return index
 }
 
 // lookupCharts returns the named charts as content for the HTML report, each with its explanation
 // and tables.
 func (ci contentIndex) lookupCharts(names ...string) (items []sectionItem) {
 	for _, name := range names {
-		c, ok := ci.charts[name]
+		chart, ok := ci.charts[name]
 		if !ok {
 			continue
 		}
+
 		// The chart's SVG text is already escaped, so it is safe to embed as HTML.
-		it := sectionItem{Title: c.Title, Text: chartGuides[name].text, Chart: c.inlineSVG()}
-		for _, t := range chartGuides[name].tables {
-			if table, ok := ci.tables[t]; ok {
-				it.Tables = append(it.Tables, table)
+		item := sectionItem{Title: chart.Title, Text: chartGuides[name].text, Chart: chart.inlineSVG()}
+		for _, tableName := range chartGuides[name].tables {
+			if table, ok := ci.tables[tableName]; ok {
+				item.Tables = append(item.Tables, table)
 			}
 		}
-		items = append(items, it)
+		items = append(items, item)
 	}
 	return items
 }
@@ -174,9 +195,9 @@ func (ci contentIndex) lookupTables(names ...string) (items []sectionItem) {
 // host.
 func (r *Report) Warnings() []string {
 	all := r.describeBenchmarkProblems()
-	if busy, of := r.countCellsMeasuredUnderOverload(); busy > 0 {
+	if busy, total := r.countCellsMeasuredUnderOverload(); busy > 0 {
 		all = append(all, fmt.Sprintf("This machine was too busy for the emulation while %d of %d figures "+
-			"were measured. They are marked with *.", busy, of))
+			"were measured. They are marked with *.", busy, total))
 	}
 	return all
 }
@@ -211,20 +232,22 @@ func trimZerosFromValues(facts []fact) []fact {
 }
 
 func (r *Report) describeBenchmarkSetup() []fact {
-	s := r.Run.Setup
+	setup := r.Run.Setup
 	return trimZerosFromValues([]fact{
-		{"DataNodes", fmt.Sprintf("%d in %d racks", s.Datanodes, s.Racks)},
-		{"Disks", fmt.Sprintf("%d per node, %s, %s per seek", s.DisksPerNode, formatRateOrFallback(s.DiskRate, "unlimited"), formatSeconds(s.DiskLatency))},
-		{"Links", fmt.Sprintf("%s each way, %s", formatRateOrFallback(s.LinkRate, "unlimited"), formatSeconds(s.LinkLatency))},
-		{"Repetitions", fmt.Sprint(s.Repeat)},
-		{"Clients", fmt.Sprintf("%d, each with its own link", s.Clients)},
-		{
-			"Data",
-			fmt.Sprintf("%s in files of %s, blocks of %s", formatBinaryBytes(s.DataBytes), formatBinaryBytes(s.FileBytes), formatBinaryBytes(s.BlockBytes)),
-		},
-		{"Parity", fmt.Sprintf("%d data blocks per parity block", s.Parity)},
-		{"Machine", fmt.Sprintf("%d CPUs, at most %s busy", s.CPUs, formatPercent(r.peakCPUUtilization()))},
-		{"Seed", fmt.Sprint(s.Seed)},
+		{"DataNodes", fmt.Sprintf("%d in %d racks", setup.Datanodes, setup.Racks)},
+		{"Disks", fmt.Sprintf("%d per node, %s, %s per seek",
+			setup.DisksPerNode, formatRateOrFallback(setup.DiskRate, "unlimited"),
+			formatSeconds(setup.DiskLatency))},
+		{"Links", fmt.Sprintf("%s each way, %s",
+			formatRateOrFallback(setup.LinkRate, "unlimited"), formatSeconds(setup.LinkLatency))},
+		{"Repetitions", fmt.Sprint(setup.Repeat)},
+		{"Clients", fmt.Sprintf("%d, each with its own link", setup.Clients)},
+		{"Data", fmt.Sprintf("%s in files of %s, blocks of %s",
+			formatBinaryBytes(setup.DataBytes), formatBinaryBytes(setup.FileBytes),
+			formatBinaryBytes(setup.BlockBytes))},
+		{"Parity", fmt.Sprintf("%d data blocks per parity block", setup.Parity)},
+		{"Machine", fmt.Sprintf("%d CPUs, at most %s busy", setup.CPUs, formatPercent(r.peakCPUUtilization()))},
+		{"Seed", fmt.Sprint(setup.Seed)},
 	})
 }
 
@@ -237,11 +260,12 @@ func (r *Report) peakCPUUtilization() float64 {
 }
 
 func (r *Report) describeModeledCluster() []fact {
-	c := r.Fleet.Cluster
+	cluster := r.Fleet.Cluster
 	return trimZerosFromValues([]fact{
-		{"Disks", fmt.Sprintf("%s, %s full, %s", formatBytes(c.DiskBytes), formatPercent(c.Fill), formatRate(c.DiskSpeed))},
-		{"Links", formatRate(c.LinkSpeed)},
-		{"Rebuilds", formatPercent(c.RebuildShare) + " of each disk and link"},
-		{"Detected after", formatSeconds(c.DetectionTime.Seconds())},
+		{"Disks", fmt.Sprintf("%s, %s full, %s",
+			formatBytes(cluster.DiskBytes), formatPercent(cluster.Fill), formatRate(cluster.DiskSpeed))},
+		{"Links", formatRate(cluster.LinkSpeed)},
+		{"Rebuilds", formatPercent(cluster.RebuildShare) + " of each disk and link"},
+		{"Detected after", formatSeconds(cluster.DetectionTime.Seconds())},
 	})
 }

@@ -49,48 +49,48 @@ func groupThousands(s string) string {
 }
 
 // formatSeconds formats a duration in seconds with a suitable unit.
-func formatSeconds(s float64) string {
+func formatSeconds(seconds float64) string {
 	switch {
-	case s == 0:
+	case seconds == 0:
 		return "0"
-	case s < 0.001:
-		return formatNumber(s*1e6) + " us"
-	case s < 1:
-		return formatNumber(s*1e3) + " ms"
-	case s < 120:
-		return formatNumber(s) + " s"
-	case s < 2*3600:
-		return formatNumber(s/60) + " min"
-	case s < 72*3600:
-		return formatNumber(s/3600) + " h"
+	case seconds < 0.001:
+		return formatNumber(seconds*1e6) + " us"
+	case seconds < 1:
+		return formatNumber(seconds*1e3) + " ms"
+	case seconds < 120:
+		return formatNumber(seconds) + " s"
+	case seconds < 2*3600:
+		return formatNumber(seconds/60) + " min"
+	case seconds < 72*3600:
+		return formatNumber(seconds/3600) + " h"
 	}
-	return formatNumber(s/86400) + " d"
+	return formatNumber(seconds/86400) + " d"
 }
 
 // formatBytes formats a size with decimal units.
-func formatBytes(b float64) string {
-	for _, u := range []struct {
+func formatBytes(size float64) string {
+	for _, unit := range []struct {
 		of   float64
 		name string
 	}{{1e15, "PB"}, {1e12, "TB"}, {1e9, "GB"}, {1e6, "MB"}, {1e3, "kB"}} {
-		if b >= u.of {
-			return formatNumber(b/u.of) + " " + u.name
+		if size >= unit.of {
+			return formatNumber(size/unit.of) + " " + unit.name
 		}
 	}
-	return formatNumber(b) + " B"
+	return formatNumber(size) + " B"
 }
 
 // formatBinaryBytes formats a size with a binary unit if it is a whole multiple of one.
-func formatBinaryBytes(b int64) string {
-	for _, u := range []struct {
+func formatBinaryBytes(size int64) string {
+	for _, unit := range []struct {
 		of   int64
 		name string
 	}{{1 << 30, "GiB"}, {1 << 20, "MiB"}, {1 << 10, "KiB"}} {
-		if b >= u.of && b%u.of == 0 {
-			return fmt.Sprintf("%d %s", b/u.of, u.name)
+		if size >= unit.of && size%unit.of == 0 {
+			return fmt.Sprintf("%d %s", size/unit.of, unit.name)
 		}
 	}
-	return formatBytes(float64(b))
+	return formatBytes(float64(size))
 }
 
 // formatPercent formats a fraction as a percentage. It never rounds to 0 % or 100 %, so that a

@@ -18,13 +18,16 @@ type Report struct {
 // New returns a report of run. The model gets the run's cluster and schemes, with full-size
 // hardware.
 func New(run *result.Run) *Report {
-	c := fleet.DefaultCluster()
-	c.Nodes, c.Racks, c.DisksPerNode = run.Setup.Datanodes, run.Setup.Racks, run.Setup.DisksPerNode
+	cluster := fleet.DefaultCluster()
+	cluster.Nodes = run.Setup.Datanodes
+	cluster.Racks = run.Setup.Racks
+	cluster.DisksPerNode = run.Setup.DisksPerNode
+
 	var schemes []result.Scheme
 	for _, s := range run.Schemes {
 		schemes = append(schemes, s.Scheme)
 	}
-	return &Report{Run: run, Fleet: c.CompareSchemes(schemes, run.Setup.Parity)}
+	return &Report{Run: run, Fleet: cluster.CompareSchemes(schemes, run.Setup.Parity)}
 }
 
 // WriteJSON writes the whole report as JSON.

@@ -18,13 +18,15 @@ func selectHealthyRead(s *result.SchemeResult) *result.Workload  { return &s.Rea
 
 // selectWorkloadDuringFault returns a function that picks read or write results measured during
 // fault f. The function returns nil if f affected no data.
-func selectWorkloadDuringFault(f result.Fault, get func(*result.FaultResult) *result.Workload) workloadSelector {
+func selectWorkloadDuringFault(
+	f result.Fault, get func(*result.FaultResult) *result.Workload,
+) workloadSelector {
 	return func(s *result.SchemeResult) *result.Workload {
-		x := s.ResultForFault(f)
-		if x == nil || x.Untested != "" {
+		fault := s.ResultForFault(f)
+		if fault == nil || fault.Untested != "" {
 			return nil
 		}
-		return get(x)
+		return get(fault)
 	}
 }
 
@@ -36,15 +38,15 @@ func selectHedgedRead(f *result.FaultResult) *result.Workload        { return &f
 // toMetric returns a metric that reads one value from the selected workload's results.
 func (get workloadSelector) toMetric(value func(*result.Workload) float64) metric {
 	return func(s *result.SchemeResult) (float64, bool, bool) {
-		l := get(s)
-		if l == nil || !l.Measured {
+		load := get(s)
+		if load == nil || !load.Measured {
 			return 0, false, false
 		}
-		return value(l), l.Strain.Busy, true
+		return value(load), load.Strain.Busy, true
 	}
 }
 
-func workloadThroughput(l *result.Workload) float64 { return l.Rate }
+func workloadThroughput(load *result.Workload) float64 { return load.Rate }
 
 // toByteCountMetric is like toMetric for byte counts, which host overload does not affect.
 func (get workloadSelector) toByteCountMetric(value func(*result.Workload) float64) metric {
@@ -61,11 +63,11 @@ func metricIgnoringHostOverload(get metric) metric {
 // cpuMetric returns the workload's CPU time per byte, which is absent if the OS does not report it.
 func (get workloadSelector) cpuMetric() metric {
 	return func(s *result.SchemeResult) (float64, bool, bool) {
-		l := get(s)
-		if l == nil || !l.Measured || l.CPUPerByte == 0 {
+		load := get(s)
+		if load == nil || !load.Measured || load.CPUPerByte == 0 {
 			return 0, false, false
 		}
-		return l.CPUPerByte, l.Strain.Busy, true
+		return load.CPUPerByte, load.Strain.Busy, true
 	}
 }
 
@@ -79,28 +81,30 @@ func smallFileOverhead(f *result.SmallFileCost) float64 { return f.Ratio }
 func replicasPerFile(f *result.SmallFileCost) float64   { return f.Replicas }
 
 func (get filesSelector) toMetric(value func(*result.SmallFileCost) float64) metric {
-	return func(s *result.SchemeResult) (float64, bool, bool) { return value(get(s)), false, get(s).Ratio > 0 }
+	return func(s *result.SchemeResult) (float64, bool, bool) {
+		return value(get(s)), false, get(s).Ratio > 0
+	}
 }
 
 // newRepairMetric returns a metric for the repair after fault f. An incomplete repair has no value.
 func newRepairMetric(f result.Fault, value func(*result.Repair) float64) metric {
 	return func(s *result.SchemeResult) (float64, bool, bool) {
-		x := s.ResultForFault(f)
-		if x == nil || x.Untested != "" || !x.Repair.Needed || !x.Repair.Complete {
+		fault := s.ResultForFault(f)
+		if fault == nil || fault.Untested != "" || !fault.Repair.Needed || !fault.Repair.Complete {
 			return 0, false, false
 		}
-		return value(&x.Repair), x.Repair.Strain.Busy, true
+		return value(&fault.Repair), fault.Repair.Strain.Busy, true
 	}
 }
 
 // dataLossFractionMetric returns the metric for the share of user bytes unreadable during f.
 func dataLossFractionMetric(f result.Fault) metric {
 	return func(s *result.SchemeResult) (float64, bool, bool) {
-		x := s.ResultForFault(f)
-		if x == nil || x.Untested != "" || x.Survived.Bytes == 0 {
+		fault := s.ResultForFault(f)
+		if fault == nil || fault.Untested != "" || fault.Survived.Bytes == 0 {
 			return 0, false, false
 		}
-		return float64(x.Survived.LostBytes) / float64(x.Survived.Bytes), false, true
+		return float64(fault.Survived.LostBytes) / float64(fault.Survived.Bytes), false, true
 	}
 }
 
@@ -111,21 +115,24 @@ func (r *Report) formatMetric(s result.Scheme, get metric, format func(float64) 
 
 const busyMark = "*"
 
-func formatMedianAndRange(x result.Spread, format func(float64) string) string {
-	if x.Count == 0 {
+func formatMedianAndRange(spread result.Spread, format func(float64) string) string {
+	if spread.Count == 0 {
 		return emptyCell
 	}
-	text := format(x.Median)
-	if x.Busy {
+
+	text := format(spread.Median)
+	if spread.Busy {
 		text += busyMark
 	}
-	low, high := format(x.Low), format(x.High)
-	if x.Count == 1 || low == high {
+	low, high := format(spread.Low), format(spread.High)
+	if spread.Count == 1 || low == high {
 		return text
 	}
+
+	// Omit the unit from the range if all three values have the same one.
 	lowNumber, lowUnit, _ := strings.Cut(low, " ")
 	_, highUnit, _ := strings.Cut(high, " ")
-	_, unit, _ := strings.Cut(format(x.Median), " ")
+	_, unit, _ := strings.Cut(format(spread.Median), " ")
 	if lowUnit == highUnit && lowUnit == unit {
 		highNumber, _, _ := strings.Cut(high, " ")
 		return text + " (" + lowNumber + "-" + highNumber + ")"

@@ -22,31 +22,48 @@ func schemeLegend(schemes []result.Scheme) []legendEntry {
 func (r *Report) Charts() []Chart {
 	all := []Chart{r.durabilityCostChart()}
 	if r.Run.Setup.Full && len(r.Run.Schemes) > 0 {
-		all = append(all, r.storageOverheadChart(), r.readThroughputChart(), r.writeCostChart(), r.repairTrafficChart(), r.repairTimeChart())
+		all = append(all,
+			r.storageOverheadChart(),
+			r.readThroughputChart(),
+			r.writeCostChart(),
+			r.repairTrafficChart(),
+			r.repairTimeChart())
 	}
 	all = append(all, r.degradedTimeChart())
 	return slices.DeleteFunc(all, func(c Chart) bool { return c.Name == "" })
 }
 
 func (r *Report) storageOverheadChart() Chart {
+	workloads := []struct {
+		name   string
+		get    workloadSelector
+		square bool
+	}{
+		{"writes", selectHealthyWrite, true},
+		{"reads", selectHealthyRead, false},
+	}
+
 	var points []point
 	var schemes []result.Scheme
 	for _, s := range r.Run.Schemes {
 		schemes = append(schemes, s.Scheme)
-		for _, what := range []struct {
-			name   string
-			get    workloadSelector
-			square bool
-		}{{"writes", selectHealthyWrite, true}, {"reads", selectHealthyRead, false}} {
-			if x := r.Run.MedianAndRange(s.Scheme, what.get.toMetric(workloadThroughput)); x.Count > 0 {
+		for _, workload := range workloads {
+			rate := r.Run.MedianAndRange(s.Scheme, workload.get.toMetric(workloadThroughput))
+			if rate.Count > 0 {
 				points = append(points, point{
-					x: s.Space.Ratio, y: x.Median / 1e6, low: x.Low / 1e6, high: x.High / 1e6,
-					class: schemeCSSClass(s.Scheme), square: what.square,
-					tip: s.Title + ": " + what.name + " " + formatMedianAndRange(x, formatRate) + " at " + formatRatio(s.Space.Ratio),
+					x:      s.Space.Ratio,
+					y:      rate.Median / 1e6,
+					low:    rate.Low / 1e6,
+					high:   rate.High / 1e6,
+					class:  schemeCSSClass(s.Scheme),
+					square: workload.square,
+					tip: s.Title + ": " + workload.name + " " + formatMedianAndRange(rate, formatRate) +
+						" at " + formatRatio(s.Space.Ratio),
 				})
 			}
 		}
 	}
+
 	legend := append(
 		schemeLegend(schemes),
 		legendEntry{class: "c-ink", text: "read", mark: true},
@@ -55,7 +72,8 @@ func (r *Report) storageOverheadChart() Chart {
 	return newScatterChart(
 		"space",
 		"Storage overhead against throughput",
-		"For each scheme two points: bytes on disk per user byte to the right, throughput upward; a circle is reading, a square is writing.",
+		"For each scheme two points: bytes on disk per user byte to the right, throughput upward; "+
+			"a circle is reading, a square is writing.",
 		"bytes on disk per user byte",
 		"MB/s, all clients together",
 		legend,
@@ -64,16 +82,24 @@ func (r *Report) storageOverheadChart() Chart {
 }
 
 // throughputBar returns the bar for a workload, or only a label if it was not measured.
-func (r *Report) throughputBar(s result.Scheme, get workloadSelector, cssClass, tooltip string, labelSuffix string) bar {
-	x := r.Run.MedianAndRange(s, get.toMetric(workloadThroughput))
-	if x.Count == 0 {
+func (r *Report) throughputBar(
+	s result.Scheme, get workloadSelector, cssClass, tooltip string, labelSuffix string,
+) bar {
+	rate := r.Run.MedianAndRange(s, get.toMetric(workloadThroughput))
+	if rate.Count == 0 {
 		return bar{label: "not measured"}
 	}
+
+	median := formatMedianAndRange(result.Spread{Median: rate.Median, Count: 1, Busy: rate.Busy}, formatRate)
 	return bar{
-		label: strings.TrimSuffix(formatMedianAndRange(result.Spread{Median: x.Median, Count: 1, Busy: x.Busy}, formatRate)+", "+labelSuffix, ", "),
-		low:   x.Low / 1e6,
-		high:  x.High / 1e6,
-		parts: []barSegment{{value: x.Median / 1e6, class: cssClass, tip: tooltip + ": " + formatMedianAndRange(x, formatRate)}},
+		label: strings.TrimSuffix(median+", "+labelSuffix, ", "),
+		low:   rate.Low / 1e6,
+		high:  rate.High / 1e6,
+		parts: []barSegment{{
+			value: rate.Median / 1e6,
+			class: cssClass,
+			tip:   tooltip + ": " + formatMedianAndRange(rate, formatRate),
+		}},
 	}
 }
 
@@ -81,30 +107,43 @@ func (r *Report) readThroughputChart() Chart {
 	var groups []barGroup
 	for i := range r.Run.Schemes {
 		s := &r.Run.Schemes[i]
-		g := barGroup{name: s.Title, bars: []bar{r.throughputBar(s.Scheme, selectHealthyRead, "s-1", "healthy", "")}}
+		group := barGroup{
+			name: s.Title,
+			bars: []bar{r.throughputBar(s.Scheme, selectHealthyRead, "s-1", "healthy", "")},
+		}
+
 		fault := s.Scheme.DegradingFault()
-		if x := s.ResultForFault(fault); x != nil {
-			more := strings.TrimSuffix(x.Fault.Title(), " lost")
+		if measured := s.ResultForFault(fault); measured != nil {
+			labelSuffix := strings.TrimSuffix(measured.Fault.Title(), " lost")
 			if r.Run.MedianAndRange(s.Scheme, dataLossFractionMetric(fault)).High > 0 {
-				more += ", some lost"
+				labelSuffix += ", some lost"
 			}
-			if x.Untested != "" {
-				g.bars = append(g.bars, bar{label: x.Fault.Title() + ": " + untested})
+			if measured.Untested != "" {
+				group.bars = append(group.bars, bar{label: measured.Fault.Title() + ": " + untested})
 			} else {
-				g.bars = append(g.bars, r.throughputBar(s.Scheme, selectWorkloadDuringFault(fault, selectDegradedRead), "s-2", x.Fault.Title(), more))
+				degraded := selectWorkloadDuringFault(fault, selectDegradedRead)
+				group.bars = append(group.bars,
+					r.throughputBar(s.Scheme, degraded, "s-2", measured.Fault.Title(), labelSuffix))
 			}
-			if x.Rebuilding.Measured && x.Repair.Needed {
-				g.bars = append(g.bars, r.throughputBar(s.Scheme, selectWorkloadDuringFault(fault, selectReadDuringRebuild), "s-3", "rebuilding", ""))
+			if measured.Rebuilding.Measured && measured.Repair.Needed {
+				rebuilding := selectWorkloadDuringFault(fault, selectReadDuringRebuild)
+				group.bars = append(group.bars, r.throughputBar(s.Scheme, rebuilding, "s-3", "rebuilding", ""))
 			}
 		}
-		groups = append(groups, g)
+		groups = append(groups, group)
 	}
+
 	return newBarChart(
 		"speed",
 		"Read throughput: healthy, degraded and rebuilding",
-		"For each scheme bars for the throughput of reading: healthy, with a node lost (one disk for schemes that can't survive a node), and while that is rebuilt.",
+		"For each scheme bars for the throughput of reading: healthy, "+
+			"with a node lost (one disk for schemes that can't survive a node), and while that is rebuilt.",
 		"MB/s, all clients together",
-		[]legendEntry{{class: "s-1", text: "healthy"}, {class: "s-2", text: "node or disk lost"}, {class: "s-3", text: "rebuilding"}},
+		[]legendEntry{
+			{class: "s-1", text: "healthy"},
+			{class: "s-2", text: "node or disk lost"},
+			{class: "s-3", text: "rebuilding"},
+		},
 		groups,
 	)
 }
@@ -117,18 +156,29 @@ func (r *Report) writeCostChart() Chart {
 		}
 		disk := s.Write.DiskReadPerByte + s.Write.DiskWritePerByte
 		groups = append(groups, barGroup{name: s.Title, bars: []bar{
-			{parts: []barSegment{{s.Write.NetPerByte, "s-1", "network"}}, label: formatRatio(s.Write.NetPerByte)},
 			{
-				parts: []barSegment{{s.Write.DiskWritePerByte, "s-2", "written to disks"}, {s.Write.DiskReadPerByte, "s-2b", "read from disks"}},
+				parts: []barSegment{{s.Write.NetPerByte, "s-1", "network"}},
+				label: formatRatio(s.Write.NetPerByte),
+			},
+			{
+				parts: []barSegment{
+					{s.Write.DiskWritePerByte, "s-2", "written to disks"},
+					{s.Write.DiskReadPerByte, "s-2b", "read from disks"},
+				},
 				label: formatRatio(disk),
 			},
-			{parts: []barSegment{{s.Space.Ratio, "s-3", "kept"}}, label: formatRatio(s.Space.Ratio)},
+			{
+				parts: []barSegment{{s.Space.Ratio, "s-3", "kept"}},
+				label: formatRatio(s.Space.Ratio),
+			},
 		}})
 	}
+
 	return newBarChart(
 		"cost",
 		"Write amplification",
-		"For each scheme bars for the bytes that cross the network, that disks write and read, and that stay on disk, per byte that a user writes.",
+		"For each scheme bars for the bytes that cross the network, that disks write and read, "+
+			"and that stay on disk, per byte that a user writes.",
 		"bytes per user byte",
 		[]legendEntry{
 			{class: "s-1", text: "network"},
@@ -141,53 +191,61 @@ func (r *Report) writeCostChart() Chart {
 }
 
 // buildRepairChartBars returns each scheme's bars for the repairs after a disk and a node failure.
-func (r *Report) buildRepairChartBars(draw func(s result.Scheme, f result.Fault, p result.Repair, class string) bar) []barGroup {
+func (r *Report) buildRepairChartBars(
+	draw func(s result.Scheme, fault result.Fault, repair result.Repair, class string) bar,
+) []barGroup {
 	var groups []barGroup
 	for i := range r.Run.Schemes {
 		s := &r.Run.Schemes[i]
-		g := barGroup{name: s.Title}
-		for j, f := range []result.Fault{result.Disk, result.Node} {
-			x := s.ResultForFault(f)
-			if x == nil {
+		group := barGroup{name: s.Title}
+		for j, fault := range []result.Fault{result.Disk, result.Node} {
+			measured := s.ResultForFault(fault)
+			if measured == nil {
 				continue
 			}
+
 			class := []string{"s-1", "s-2"}[j]
-			switch p := x.Repair; {
-			case x.Untested != "":
-				g.bars = append(g.bars, bar{label: f.Title() + ": " + untested})
-			case r.Run.MedianAndRange(s.Scheme, dataLossFractionMetric(f)).High > 0 && !(p.Needed && p.Complete):
-				g.bars = append(g.bars, bar{label: f.Title() + ": data lost, no rebuild"})
-			case !p.Needed:
-				g.bars = append(g.bars, bar{label: f.Title() + ": nothing to rebuild"})
-			case !p.Complete:
-				g.bars = append(g.bars, bar{label: f.Title() + ": not complete"})
+			repair := measured.Repair
+			lostData := r.Run.MedianAndRange(s.Scheme, dataLossFractionMetric(fault)).High > 0
+			switch {
+			case measured.Untested != "":
+				group.bars = append(group.bars, bar{label: fault.Title() + ": " + untested})
+			case lostData && !(repair.Needed && repair.Complete):
+				group.bars = append(group.bars, bar{label: fault.Title() + ": data lost, no rebuild"})
+			case !repair.Needed:
+				group.bars = append(group.bars, bar{label: fault.Title() + ": nothing to rebuild"})
+			case !repair.Complete:
+				group.bars = append(group.bars, bar{label: fault.Title() + ": not complete"})
 			default:
-				g.bars = append(g.bars, draw(s.Scheme, f, p, class))
+				group.bars = append(group.bars, draw(s.Scheme, fault, repair, class))
 			}
 		}
-		groups = append(groups, g)
+		groups = append(groups, group)
 	}
 	return groups
 }
 
 func (r *Report) repairTrafficChart() Chart {
-	groups := r.buildRepairChartBars(func(_ result.Scheme, f result.Fault, p result.Repair, _ string) bar {
-		what := f.Title()
-		if p.Rebuilt == 0 {
+	drawTraffic := func(_ result.Scheme, fault result.Fault, repair result.Repair, _ string) bar {
+		what := fault.Title()
+		if repair.Rebuilt == 0 {
 			return bar{label: what + ": nothing to rebuild"}
 		}
 		return bar{
 			parts: []barSegment{
-				{p.NetPerByte, "s-1", what + ": " + formatNumber(p.NetPerByte) + " over the network"},
-				{p.ReadPerByte, "s-2", what + ": " + formatNumber(p.ReadPerByte) + " read from disks"},
+				{repair.NetPerByte, "s-1", what + ": " + formatNumber(repair.NetPerByte) + " over the network"},
+				{repair.ReadPerByte, "s-2", what + ": " + formatNumber(repair.ReadPerByte) + " read from disks"},
 			},
-			label: formatNumber(p.NetPerByte+p.ReadPerByte) + ", " + what,
+			label: formatNumber(repair.NetPerByte+repair.ReadPerByte) + ", " + what,
 		}
-	})
+	}
+
+	groups := r.buildRepairChartBars(drawTraffic)
 	return newBarChart(
 		"moved",
 		"Bytes moved per byte rebuilt",
-		"For each scheme bars, after the loss of a disk and of a node, for the bytes sent over the network and read from disks per byte rebuilt.",
+		"For each scheme bars, after the loss of a disk and of a node, "+
+			"for the bytes sent over the network and read from disks per byte rebuilt.",
 		"bytes per byte rebuilt",
 		[]legendEntry{{class: "s-1", text: "over the network"}, {class: "s-2", text: "read from disks"}},
 		groups,
@@ -195,26 +253,30 @@ func (r *Report) repairTrafficChart() Chart {
 }
 
 func (r *Report) repairTimeChart() Chart {
-	groups := r.buildRepairChartBars(func(s result.Scheme, f result.Fault, p result.Repair, class string) bar {
-		x := r.Run.MedianAndRange(s, newRepairMetric(f, func(p *result.Repair) float64 { return p.Detect + p.Seconds }))
-		label := formatSeconds(p.Detect + p.Seconds)
-		if x.Busy {
+	drawTime := func(scheme result.Scheme, fault result.Fault, repair result.Repair, class string) bar {
+		totalTime := func(p *result.Repair) float64 { return p.Detect + p.Seconds }
+		spread := r.Run.MedianAndRange(scheme, newRepairMetric(fault, totalTime))
+		label := formatSeconds(repair.Detect + repair.Seconds)
+		if spread.Busy {
 			label += busyMark
 		}
 		return bar{
 			parts: []barSegment{
-				{p.Detect, "s-wait", "detected after " + formatSeconds(p.Detect)},
-				{p.Seconds, class, "rebuilt in " + formatSeconds(p.Seconds)},
+				{repair.Detect, "s-wait", "detected after " + formatSeconds(repair.Detect)},
+				{repair.Seconds, class, "rebuilt in " + formatSeconds(repair.Seconds)},
 			},
-			low:   x.Low,
-			high:  x.High,
+			low:   spread.Low,
+			high:  spread.High,
 			label: label,
 		}
-	})
+	}
+
+	groups := r.buildRepairChartBars(drawTime)
 	return newBarChart(
 		"time",
 		"Time to full redundancy",
-		"For each scheme bars, after the loss of a disk and of a node, for the time to detect it and the time to rebuild.",
+		"For each scheme bars, after the loss of a disk and of a node, "+
+			"for the time to detect it and the time to rebuild.",
 		"seconds, on the emulated disks and links",
 		[]legendEntry{
 			{class: "s-wait", text: "until detected (a setting)"},
@@ -226,25 +288,37 @@ func (r *Report) repairTimeChart() Chart {
 }
 
 func (r *Report) degradedTimeChart() Chart {
-	var lines []dumbbell
-	for _, e := range r.listEstimates() {
-		disk, node := e.DiskRebuild.Hours, e.NodeRebuild.Hours
+	var rows []dumbbell
+	for _, estimate := range r.listEstimates() {
+		disk, node := estimate.DiskRebuild.Hours, estimate.NodeRebuild.Hours
 		if disk == 0 {
 			continue
 		}
+
 		label := formatSeconds(disk*3600) + "; node: data lost"
 		if node > 0 {
 			label = formatSeconds(disk*3600) + " and " + formatSeconds(node*3600)
 		}
-		lines = append(lines, dumbbell{e.Scheme.Title(), disk, node, schemeCSSClass(e.Scheme), label,
-			[2]string{"a disk: " + formatSeconds(disk*3600), "a node: " + formatSeconds(node*3600)}})
+		rows = append(rows, dumbbell{
+			name:   estimate.Scheme.Title(),
+			hollow: disk,
+			full:   node,
+			class:  schemeCSSClass(estimate.Scheme),
+			label:  label,
+			tips:   [2]string{"a disk: " + formatSeconds(disk*3600), "a node: " + formatSeconds(node*3600)},
+		})
 	}
+
 	return newDumbbellChart(
 		"danger",
 		"Window of vulnerability",
-		"For each scheme two points on a log scale: the hours from the loss of a disk and of a node until full redundancy is restored.",
+		"For each scheme two points on a log scale: "+
+			"the hours from the loss of a disk and of a node until full redundancy is restored.",
 		"hours, log scale",
-		[]legendEntry{{class: "hollow c-ink", text: "a disk is lost", mark: true}, {class: "c-ink", text: "a node is lost", mark: true}},
-		lines,
+		[]legendEntry{
+			{class: "hollow c-ink", text: "a disk is lost", mark: true},
+			{class: "c-ink", text: "a node is lost", mark: true},
+		},
+		rows,
 	)
 }

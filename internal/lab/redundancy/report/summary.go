@@ -72,29 +72,38 @@ func (r *Report) newSummaryTable(t Table, formatCells func(*result.SchemeResult)
 // protectionTable returns the first table of the summary: what each scheme survives, and its space.
 func (r *Report) protectionTable() Table {
 	failures := []failureScenario{oneDisk, oneNode, oneRack, twoNodes}
-	t := Table{Name: "summary", Title: "Protection and space", Head: []string{"Scheme"}, Note: r.describeProtectionTable()}
-	for _, f := range failures {
-		t.Head = append(t.Head, f.heading)
+	table := Table{
+		Name:  "summary",
+		Title: "Protection and space",
+		Head:  []string{"Scheme"},
+		Note:  r.describeProtectionTable(),
 	}
-	t.Head = append(t.Head, "Annual risk", "Expected loss/PB", "Space, large", "Space, mixed")
-	return r.newSummaryTable(t, func(s *result.SchemeResult) (cells []string) {
+	for _, f := range failures {
+		table.Head = append(table.Head, f.heading)
+	}
+	table.Head = append(table.Head, "Annual risk", "Expected loss/PB", "Space, large", "Space, mixed")
+
+	return r.newSummaryTable(table, func(s *result.SchemeResult) (cells []string) {
 		for _, f := range failures {
 			share, ok := f.expectedLoss(s)
 			cells = append(cells, formatIf(ok, formatLoss(share)))
 		}
+
 		risk, loss := emptyCell, emptyCell
 		if e := r.Fleet.LookUp(s.Scheme); e != nil {
 			risk, loss = FormatRisk(e.LossProbability), FormatLossPerPB(e.LostShare())
 		}
-		return append(cells, risk, loss, formatIf(s.Space.Ratio > 0, formatRatio(s.Space.Ratio)),
+		return append(cells, risk, loss,
+			formatIf(s.Space.Ratio > 0, formatRatio(s.Space.Ratio)),
 			formatIf(s.MixedOverhead > 0, formatRatio(s.MixedOverhead)))
 	})
 }
 
 // performanceTable returns the second table of the summary: the cost of writes, reads and rebuilds.
 func (r *Report) performanceTable() Table {
-	t := Table{
-		Name: "performance", Title: "Performance",
+	table := Table{
+		Name:  "performance",
+		Title: "Performance",
 		Head: []string{
 			"Scheme", "Write MB/s", "Disk I/O", "hsync ms", "Read MB/s", "Degraded MB/s", "Rebuild time",
 			"Rebuild traffic",
@@ -103,19 +112,26 @@ func (r *Report) performanceTable() Table {
 			"with encoding but no churn. Degraded: a node is down, or a disk if that is fatal. The arrays " +
 			"are copy-on-write: no write hole, but no controller cache.",
 	}
-	return r.newSummaryTable(t, func(s *result.SchemeResult) []string {
-		synced := formatIf(s.Synced.Seconds > 0, markIfHostOverloaded(fmt.Sprintf("%.1f", 1000*s.Synced.Seconds), s.Synced.Strain))
+
+	return r.newSummaryTable(table, func(s *result.SchemeResult) []string {
+		syncMillis := fmt.Sprintf("%.1f", 1000*s.Synced.Seconds)
+		synced := formatIf(s.Synced.Seconds > 0, markIfHostOverloaded(syncMillis, s.Synced.Strain))
 		if s.Scheme.Layout(r.Run.Setup.Parity).Striped {
 			synced = "no"
 		}
+
 		degraded := emptyCell
 		if f := s.ResultForFault(s.Scheme.DegradingFault()); f != nil && f.Survived.LostBytes == 0 {
 			degraded = formatSummaryRate(f.Read)
 		}
+
 		return []string{
 			formatSummaryRate(s.Write),
 			formatIf(s.Write.Measured, fmt.Sprintf("%.1fx", s.Write.DiskReadPerByte+s.Write.DiskWritePerByte)),
-			synced, formatSummaryRate(s.Read), degraded, formatRebuildTime(s.Rebuild),
+			synced,
+			formatSummaryRate(s.Read),
+			degraded,
+			formatRebuildTime(s.Rebuild),
 			formatIf(s.Rebuild.Needed && s.Rebuild.Complete, fmt.Sprintf("%.1fx", s.Rebuild.NetPerByte)),
 		}
 	})
@@ -151,25 +167,25 @@ func FormatLossPerPB(share float64) string {
 	return formatBytes(1e15 * share)
 }
 
-func formatSummaryRate(w result.Workload) string {
-	if !w.Measured {
+func formatSummaryRate(load result.Workload) string {
+	if !load.Measured {
 		return emptyCell
 	}
-	text := fmt.Sprintf("%.0f", w.Rate/1e6)
+	text := fmt.Sprintf("%.0f", load.Rate/1e6)
 	switch {
-	case w.Rate < 10e6:
-		text = fmt.Sprintf("%.1f", w.Rate/1e6)
+	case load.Rate < 10e6:
+		text = fmt.Sprintf("%.1f", load.Rate/1e6)
 	case len(text) > 4:
 		text = "9999+"
 	}
-	return markIfHostOverloaded(text, w.Strain)
+	return markIfHostOverloaded(text, load.Strain)
 }
 
-func formatRebuildTime(p result.Repair) string {
-	if !p.Needed || !p.Complete {
+func formatRebuildTime(repair result.Repair) string {
+	if !repair.Needed || !repair.Complete {
 		return emptyCell
 	}
-	return markIfHostOverloaded(fmt.Sprintf("%.1f s", p.Seconds), p.Strain)
+	return markIfHostOverloaded(fmt.Sprintf("%.1f s", repair.Seconds), repair.Strain)
 }
 
 func markIfHostOverloaded(text string, load result.HostLoad) string {
@@ -201,8 +217,10 @@ func (r *Report) describeProtectionTable() string {
 			}
 		}
 	}
-	return strings.TrimSpace(fmt.Sprintf("Lost: mean share of the data (%d nodes, %d racks), as in %d of %d live failures. "+
-		"Risk (of any loss) and expected loss are modeled per year. Mixed: log-normal sizes. %s",
+
+	return strings.TrimSpace(fmt.Sprintf(
+		"Lost: mean share of the data (%d nodes, %d racks), as in %d of %d live failures. "+
+			"Risk (of any loss) and expected loss are modeled per year. Mixed: log-normal sizes. %s",
 		r.Run.Setup.Datanodes, r.Run.Setup.Racks, confirmed, injected, DescribeSectorRisk(r.Fleet)))
 }
 
@@ -224,10 +242,12 @@ func (r *Report) WriteSummary(w io.Writer) error {
 			fmt.Fprintln(&b, strings.Join(wrapText(text, TextWidth), "\n"))
 		}
 	}
+
 	for _, text := range r.describeBenchmarkProblems() {
 		writeParagraph(text)
 		b.WriteByte('\n')
 	}
+
 	if reason := r.explainMissingVerdict(); reason != "" {
 		writeParagraph(reason)
 	} else {
@@ -237,12 +257,14 @@ func (r *Report) WriteSummary(w io.Writer) error {
 		fmt.Fprintln(&b, formatListItem(text, TextWidth))
 	}
 	b.WriteByte('\n')
+
 	protection, performance := r.protectionTable(), addHostOverloadFootnote(r.performanceTable())
 	protection.writeSummary(&b, "%-23s%5s %5s %5s %7s %8s %8s %6s %6s\n", true)
 	writeParagraph(protection.Note)
 	b.WriteByte('\n')
 	performance.writeSummary(&b, "%-23s %6s %6s %6s %6s %9s %8s %8s\n", false)
 	writeParagraph(performance.Note)
+
 	if _, err := w.Write(b.Bytes()); err != nil {
 		return fmt.Errorf("report: %w", err)
 	}
@@ -264,6 +286,7 @@ func (t Table) writeSummary(b *bytes.Buffer, rowFormat string, withGroups bool) 
 	}
 	fmt.Fprintf(b, rowFormat, upper...)
 	fmt.Fprintf(b, rowFormat, lower...)
+
 	indent := ""
 	for i, row := range t.Rows {
 		if heading, ok := t.Groups[i]; ok {
@@ -285,28 +308,30 @@ func (t Table) writeSummary(b *bytes.Buffer, rowFormat string, withGroups bool) 
 func (r *Report) expectedLossTables() []Table {
 	const maxColumns = 6
 	var tables []Table
-	for _, f := range []failureScenario{oneDisk, oneNode, oneRack} {
-		t := Table{
-			Name:  "loss-" + f.noun,
-			Title: "Expected data loss by number of failed " + f.noun + "s",
-			Note:  "The share of the data that is unreadable, averaged over all combinations of that many " + f.noun + "s.",
-			Head:  []string{"scheme"},
+	for _, failure := range []failureScenario{oneDisk, oneNode, oneRack} {
+		table := Table{
+			Name:  "loss-" + failure.noun,
+			Title: "Expected data loss by number of failed " + failure.noun + "s",
+			Note: "The share of the data that is unreadable, " +
+				"averaged over all combinations of that many " + failure.noun + "s.",
+			Head: []string{"scheme"},
 		}
+
 		for _, s := range r.Run.Schemes {
-			shares := f.shares(s.ExpectedLoss)
+			shares := failure.shares(s.ExpectedLoss)
 			if len(shares) == 0 {
 				continue
 			}
 			row := []string{s.Title}
 			for i, share := range shares[:min(len(shares), maxColumns)] {
 				row = append(row, formatLoss(share))
-				if len(t.Head) < len(row) {
-					t.Head = append(t.Head, fmt.Sprint(i+1))
+				if len(table.Head) < len(row) {
+					table.Head = append(table.Head, fmt.Sprint(i+1))
 				}
 			}
-			t.Rows = append(t.Rows, row)
+			table.Rows = append(table.Rows, row)
 		}
-		tables = append(tables, t)
+		tables = append(tables, table)
 	}
 	return tables
 }
@@ -314,26 +339,29 @@ func (r *Report) expectedLossTables() []Table {
 // injectedFaultsTable returns a table of the predicted and the observed data loss for each injected
 // fault.
 func (r *Report) injectedFaultsTable() Table {
-	t := Table{
+	table := Table{
 		Name:  "live",
 		Title: "Live faults",
 		Head:  []string{"scheme", "fault", "stored on victims", "predicted loss", "observed loss"},
 		Note: "Each fault hits randomly chosen components, and all data is read and verified. The prediction " +
 			"for those components comes from the block placement.",
 	}
+
 	for _, s := range r.Run.Schemes {
-		for _, f := range s.Faults {
-			predicted, observed := emptyCell, formatBytes(float64(f.Survived.LostBytes))
+		for _, fault := range s.Faults {
+			predicted, observed := emptyCell, formatBytes(float64(fault.Survived.LostBytes))
 			switch {
-			case f.Untested != "":
+			case fault.Untested != "":
 				observed = untested
-			case f.Survived.WrongBytes > 0:
+			case fault.Survived.WrongBytes > 0:
 				observed = "WRONG BYTES"
-			case f.Fault.LosesComponents():
-				predicted = formatBytes(float64(f.PredictedBytes))
+			case fault.Fault.LosesComponents():
+				predicted = formatBytes(float64(fault.PredictedBytes))
 			}
-			t.Rows = append(t.Rows, []string{s.Title, f.Title, formatBytes(float64(f.AtRisk)), predicted, observed})
+			table.Rows = append(table.Rows, []string{
+				s.Title, fault.Title, formatBytes(float64(fault.AtRisk)), predicted, observed,
+			})
 		}
 	}
-	return t
+	return table
 }

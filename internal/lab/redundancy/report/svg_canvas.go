@@ -49,7 +49,8 @@ func renderChart(name, title, desc string, draw func(*canvas)) Chart {
 }
 
 func (c *canvas) drawRect(x, y, w, h float64, cssClass, tooltip string) {
-	fmt.Fprintf(&c.b, `<rect x="%.1f" y="%.1f" width="%.1f" height="%.1f" rx="1.5" class="%s">`, x, y, max(w, 0), h, cssClass)
+	fmt.Fprintf(&c.b, `<rect x="%.1f" y="%.1f" width="%.1f" height="%.1f" rx="1.5" class="%s">`,
+		x, y, max(w, 0), h, cssClass)
 	c.writeTooltip(tooltip)
 	c.b.WriteString("</rect>\n")
 }
@@ -61,12 +62,14 @@ func (c *canvas) writeTooltip(tip string) {
 }
 
 func (c *canvas) drawLine(x1, y1, x2, y2 float64, cssClass string) {
-	fmt.Fprintf(&c.b, `<line x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f" class="%s"/>`+"\n", x1, y1, x2, y2, cssClass)
+	fmt.Fprintf(&c.b, `<line x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f" class="%s"/>`+"\n",
+		x1, y1, x2, y2, cssClass)
 }
 
 // drawText draws s with its baseline at y. anchor is start, middle or end.
 func (c *canvas) drawText(x, y float64, anchor, cssClass, s string) {
-	fmt.Fprintf(&c.b, `<text x="%.1f" y="%.1f" text-anchor="%s" class="%s">%s</text>`+"\n", x, y, anchor, cssClass, html.EscapeString(s))
+	fmt.Fprintf(&c.b, `<text x="%.1f" y="%.1f" text-anchor="%s" class="%s">%s</text>`+"\n",
+		x, y, anchor, cssClass, html.EscapeString(s))
 }
 
 // drawMarker draws a circular or square marker. The CSS class decides whether it is filled.
@@ -102,18 +105,20 @@ type legendEntry struct {
 func (c *canvas) drawLegend(items []legendEntry) {
 	x := 0.0
 	c.h += 14
-	for _, s := range items {
-		w := 22 + textWidth(s.text) + 14
-		if x > 0 && x+w > c.w {
-			x, c.h = 0, c.h+20
+	for _, entry := range items {
+		width := 22 + textWidth(entry.text) + 14
+		if x > 0 && x+width > c.w {
+			x = 0
+			c.h += 20
 		}
-		if s.mark {
-			c.drawMarker(x+7, c.h-4.5, s.square, s.class, "")
+
+		if entry.mark {
+			c.drawMarker(x+7, c.h-4.5, entry.square, entry.class, "")
 		} else {
-			c.drawRect(x, c.h-10, 14, 11, s.class, "")
+			c.drawRect(x, c.h-10, 14, 11, entry.class, "")
 		}
-		c.drawText(x+20, c.h, "start", "t", s.text)
-		x += w
+		c.drawText(x+20, c.h, "start", "t", entry.text)
+		x += width
 	}
 	c.h += 14
 }
@@ -125,7 +130,8 @@ func (c *canvas) drawAxisTitle(from, to, y float64, text string) {
 	for word := range strings.FieldsSeq(text) {
 		if line != "" && textWidth(line+" "+word) > c.w {
 			c.drawAxisTitleLine(from, to, y, line)
-			line, y = "", y+16
+			line = ""
+			y += 16
 		}
 		line = strings.TrimPrefix(line+" "+word, " ")
 	}
@@ -140,19 +146,24 @@ func (c *canvas) drawAxisTitleLine(left, right, y float64, line string) {
 
 // SVG returns the chart as a standalone SVG file with embedded styles.
 func (c Chart) SVG() []byte {
-	d := c.wide
-	return []byte(c.svgStartTag(d, "", ` xmlns="http://www.w3.org/2000/svg"`) + "<style>" + svgStyle + "</style>\n" +
-		fmt.Sprintf(`<rect width="%.0f" height="%.0f" class="bg"/>`, d.w+32, d.h+32) + `<g transform="translate(16 16)">` + "\n" + d.svg + "</g>\n</svg>\n")
+	wide := c.wide
+	background := fmt.Sprintf(`<rect width="%.0f" height="%.0f" class="bg"/>`, wide.w+32, wide.h+32)
+	return []byte(c.svgStartTag(wide, "", ` xmlns="http://www.w3.org/2000/svg"`) +
+		"<style>" + svgStyle + "</style>\n" +
+		background +
+		`<g transform="translate(16 16)">` + "\n" + wide.svg + "</g>\n</svg>\n")
 }
 
 func (c Chart) svgStartTag(d drawing, idSuffix, attrs string) string {
 	w, h := d.w, d.h
-	if strings.Contains(attrs, "xmlns") {
+	if strings.Contains(attrs, "xmlns") { // a standalone file has a margin and a fixed size
 		w, h = w+32, h+32
 		attrs += fmt.Sprintf(` width="%.0f" height="%.0f"`, w, h)
 	}
+
 	id := c.Name + idSuffix
-	return fmt.Sprintf(`<svg%s viewBox="0 0 %.0f %.0f" role="img" aria-labelledby="%s-t %s-d"><title id="%s-t">%s</title><desc id="%s-d">%s</desc>`+"\n",
+	return fmt.Sprintf(`<svg%s viewBox="0 0 %.0f %.0f" role="img" aria-labelledby="%s-t %s-d">`+
+		`<title id="%s-t">%s</title><desc id="%s-d">%s</desc>`+"\n",
 		attrs, w, h, id, id, id, html.EscapeString(c.Title), id, html.EscapeString(c.Desc))
 }
 
@@ -168,19 +179,21 @@ func axisTicks(top float64) []float64 {
 	if top <= 0 || math.IsInf(top, 0) || math.IsNaN(top) {
 		return []float64{0, 1}
 	}
+
 	step := math.Pow(10, math.Floor(math.Log10(top/4)))
-	for _, f := range []float64{1, 2, 2.5, 5, 10} {
-		if top/(step*f) <= 5 {
-			step *= f
+	for _, factor := range []float64{1, 2, 2.5, 5, 10} {
+		if top/(step*factor) <= 5 {
+			step *= factor
 			break
 		}
 	}
-	var out []float64
+
+	var ticks []float64
 	for i := 0; ; i++ {
-		x := step * float64(i)
-		out = append(out, x)
-		if x >= top*0.999 {
-			return out
+		tick := step * float64(i)
+		ticks = append(ticks, tick)
+		if tick >= top*0.999 {
+			return ticks
 		}
 	}
 }
@@ -190,12 +203,13 @@ func formatTick(x float64) string {
 	if near, err := strconv.ParseFloat(strconv.FormatFloat(x, 'g', 12, 64), 64); err == nil {
 		x = near // remove floating-point noise, as in 3*0.1
 	}
-	s := strconv.FormatFloat(x, 'f', -1, 64)
-	if len(s) > 6 {
-		s = formatScientific(x)
+
+	text := strconv.FormatFloat(x, 'f', -1, 64)
+	if len(text) > 6 {
+		text = formatScientific(x)
 	}
-	if !strings.Contains(s, ".") && !strings.Contains(s, "e") {
-		s = groupThousands(s)
+	if !strings.Contains(text, ".") && !strings.Contains(text, "e") {
+		text = groupThousands(text)
 	}
-	return s
+	return text
 }

@@ -41,6 +41,7 @@ func writeText(w io.Writer, warnings []string, tables []Table) error {
 		}
 		t.writePlainText(&b)
 	}
+
 	if _, err := w.Write(b.Bytes()); err != nil {
 		return fmt.Errorf("report: %w", err)
 	}
@@ -56,6 +57,7 @@ func (t Table) writePlainText(b *bytes.Buffer) {
 			fmt.Fprintln(b, line)
 		}
 	}
+
 	for i, columns := range t.splitColumnsToFitWidth(TextWidth) {
 		if i > 0 {
 			b.WriteByte('\n')
@@ -72,17 +74,21 @@ func (t Table) splitColumnsToFitWidth(maxWidth int) (all [][]int) {
 	if len(t.Head) > 2 && rowKeyColumns[t.Head[1]] {
 		keys = append(keys, 1)
 	}
-	begin := -2
-	for _, k := range keys {
-		begin += minWidths[k] + 2
+
+	// Two spaces separate the columns, and none precede the first.
+	keysWidth := -2
+	for _, key := range keys {
+		keysWidth += minWidths[key] + 2
 	}
-	columns, sum := slices.Clone(keys), begin
+
+	columns, width := slices.Clone(keys), keysWidth
 	for i := len(keys); i < len(t.Head); i++ {
-		if sum+2+minWidths[i] > maxWidth && len(columns) > len(keys) {
+		if width+2+minWidths[i] > maxWidth && len(columns) > len(keys) {
 			all = append(all, columns)
-			columns, sum = slices.Clone(keys), begin
+			columns, width = slices.Clone(keys), keysWidth
 		}
-		columns, sum = append(columns, i), sum+2+minWidths[i]
+		columns = append(columns, i)
+		width += 2 + minWidths[i]
 	}
 	return append(all, columns)
 }
@@ -95,17 +101,19 @@ var rowKeyColumns = map[string]bool{"fault": true, "reads": true}
 func (t Table) minColumnWidths() []int {
 	const maxMinWidth = 24
 	widths := make([]int, len(t.Head))
-	for i, h := range t.Head {
-		if i == 0 || textColumns[h] {
+	for i, heading := range t.Head {
+		isText := i == 0 || textColumns[heading]
+		if isText {
 			for _, row := range t.Rows {
 				widths[i] = max(widths[i], min(runeCount(row[i]), maxMinWidth))
 			}
 		}
-		for word := range strings.FieldsSeq(h) {
+
+		for word := range strings.FieldsSeq(heading) {
 			widths[i] = max(widths[i], runeCount(word))
 		}
 		for _, row := range t.Rows {
-			for _, piece := range splitCellAtWrapPoints(row[i], i == 0 || textColumns[h]) {
+			for _, piece := range splitCellAtWrapPoints(row[i], isText) {
 				widths[i] = max(widths[i], min(runeCount(piece), TextWidth/2))
 			}
 		}
@@ -116,18 +124,20 @@ func (t Table) minColumnWidths() []int {
 // fitColumnWidths returns the column widths, with the widest shrunk until all fit maxWidth.
 func (t Table) fitColumnWidths(columns []int, maxWidth int) []int {
 	minWidths := t.minColumnWidths()
-	widths, sum := make([]int, len(columns)), -2
-	for i, c := range columns {
-		widths[i] = minWidths[c]
+	widths := make([]int, len(columns))
+	total := -2 // no separator follows the last column
+	for i, column := range columns {
+		widths[i] = minWidths[column]
 		for _, row := range append([][]string{t.Head}, t.Rows...) {
-			widths[i] = max(widths[i], runeCount(row[c]))
+			widths[i] = max(widths[i], runeCount(row[column]))
 		}
-		sum += widths[i] + 2
+		total += widths[i] + 2
 	}
-	for ; sum > maxWidth; sum-- {
+
+	for ; total > maxWidth; total-- {
 		widest := -1
-		for i, c := range columns {
-			if widths[i] > minWidths[c] && (widest < 0 || widths[i] > widths[widest]) {
+		for i, column := range columns {
+			if widths[i] > minWidths[column] && (widest < 0 || widths[i] > widths[widest]) {
 				widest = i
 			}
 		}
@@ -141,28 +151,32 @@ func (t Table) fitColumnWidths(columns []int, maxWidth int) []int {
 
 // writeColumns writes the given columns as one table, wrapping cells as needed.
 func (t Table) writeColumns(b *bytes.Buffer, columns, widths []int) {
-	for n, row := range append([][]string{t.Head}, t.Rows...) {
+	for rowIndex, row := range append([][]string{t.Head}, t.Rows...) {
 		cells, height := make([][]string, len(columns)), 1
-		for i, c := range columns {
-			cells[i] = joinWordsIntoLines(splitCellAtWrapPoints(row[c], n == 0 || c == 0 || textColumns[t.Head[c]]), widths[i])
+		for i, column := range columns {
+			isText := rowIndex == 0 || column == 0 || textColumns[t.Head[column]]
+			cells[i] = joinWordsIntoLines(splitCellAtWrapPoints(row[column], isText), widths[i])
 			height = max(height, len(cells[i]))
 		}
-		for l := range height {
+
+		for lineIndex := range height {
 			var line strings.Builder
-			for i, c := range columns {
-				s := ""
-				if l < len(cells[i]) {
-					s = cells[i][l]
+			for i, column := range columns {
+				text := ""
+				if lineIndex < len(cells[i]) {
+					text = cells[i][lineIndex]
 				}
-				if pad := strings.Repeat(" ", widths[i]-runeCount(s)); i == 0 || textColumns[t.Head[c]] {
-					line.WriteString(s + pad + "  ")
+				pad := strings.Repeat(" ", widths[i]-runeCount(text))
+				if i == 0 || textColumns[t.Head[column]] {
+					line.WriteString(text + pad + "  ")
 				} else {
-					line.WriteString(pad + s + "  ")
+					line.WriteString(pad + text + "  ")
 				}
 			}
 			fmt.Fprintln(b, strings.TrimRight(line.String(), " "))
 		}
-		if n == 0 {
+
+		if rowIndex == 0 { // underline the headings
 			total := -2
 			for _, w := range widths {
 				total += w + 2
@@ -194,21 +208,23 @@ func splitCellAtWrapPoints(cell string, isText bool) []string {
 
 // joinWordsIntoLines joins pieces into lines of at most width runes, splitting any piece that is
 // longer.
-func joinWordsIntoLines(pieces []string, width int) (out []string) {
+func joinWordsIntoLines(pieces []string, width int) (lines []string) {
 	line := ""
-	for _, p := range pieces {
-		if line != "" && runeCount(line)+1+runeCount(p) > width {
-			out, line = append(out, line), ""
+	for _, piece := range pieces {
+		if line != "" && runeCount(line)+1+runeCount(piece) > width {
+			lines = append(lines, line)
+			line = ""
 		}
 		if line != "" {
 			line += " "
 		}
-		line += p
-		for r := []rune(line); len(r) > width; r = []rune(line) {
-			out, line = append(out, string(r[:width])), string(r[width:])
+		line += piece
+		for runes := []rune(line); len(runes) > width; runes = []rune(line) {
+			lines = append(lines, string(runes[:width]))
+			line = string(runes[width:])
 		}
 	}
-	return append(out, line)
+	return append(lines, line)
 }
 
 func wrapText(s string, width int) []string { return joinWordsIntoLines(strings.Fields(s), width) }
@@ -223,12 +239,13 @@ var textColumns = map[string]bool{
 // section ("run" for medians, "round N" or "fleet"), scheme, fault or scenario, quantity,
 // value and unit.
 func (r *Report) WriteCSV(w io.Writer) error {
-	c := csv.NewWriter(w)
+	out := csv.NewWriter(w)
 	put := func(part, scheme, of, quantity string, value float64, unit string) {
 		// The csv.Writer retains its first error, which is checked below.
-		_ = c.Write([]string{part, scheme, of, quantity, strconv.FormatFloat(value, 'g', -1, 64), unit})
+		_ = out.Write([]string{part, scheme, of, quantity, strconv.FormatFloat(value, 'g', -1, 64), unit})
 	}
-	_ = c.Write([]string{"part", "scheme", "of", "quantity", "value", "unit"})
+	_ = out.Write([]string{"part", "scheme", "of", "quantity", "value", "unit"})
+
 	for i := range r.Run.Schemes {
 		writeSchemeCSV("run", &r.Run.Schemes[i], put)
 	}
@@ -240,8 +257,9 @@ func (r *Report) WriteCSV(w io.Writer) error {
 	for _, e := range r.listEstimates() {
 		writeFleetCSV(e, put)
 	}
-	c.Flush()
-	if err := c.Error(); err != nil {
+
+	out.Flush()
+	if err := out.Error(); err != nil {
 		return fmt.Errorf("report: writing CSV: %w", err)
 	}
 	return nil
@@ -251,22 +269,23 @@ type csvRowWriter func(part, scheme, of, quantity string, value float64, unit st
 
 func writeSchemeCSV(part string, s *result.SchemeResult, put csvRowWriter) {
 	name := string(s.Scheme)
-	load := func(of, what string, l result.Workload) {
-		if !l.Measured {
+	putWorkload := func(of, what string, load result.Workload) {
+		if !load.Measured {
 			return
 		}
-		put(part, name, of, what+" rate", l.Rate, "bytes/s")
-		put(part, name, of, what+" network per byte", l.NetPerByte, "ratio")
-		put(part, name, of, what+" disk read per byte", l.DiskReadPerByte, "ratio")
-		put(part, name, of, what+" disk write per byte", l.DiskWritePerByte, "ratio")
-		put(part, name, of, what+" CPU per byte", l.CPUPerByte, "s")
-		put(part, name, of, what+" machine too busy", boolToFloat(l.Strain.Busy), "0 or 1")
-		put(part, name, of, what+" p50", l.P50, "s")
-		put(part, name, of, what+" p90", l.P90, "s")
-		put(part, name, of, what+" p99", l.P99, "s")
-		put(part, name, of, what+" slowest", l.Max, "s")
-		put(part, name, of, what+" failed", float64(l.Failed), "operations")
+		put(part, name, of, what+" rate", load.Rate, "bytes/s")
+		put(part, name, of, what+" network per byte", load.NetPerByte, "ratio")
+		put(part, name, of, what+" disk read per byte", load.DiskReadPerByte, "ratio")
+		put(part, name, of, what+" disk write per byte", load.DiskWritePerByte, "ratio")
+		put(part, name, of, what+" CPU per byte", load.CPUPerByte, "s")
+		put(part, name, of, what+" machine too busy", boolToFloat(load.Strain.Busy), "0 or 1")
+		put(part, name, of, what+" p50", load.P50, "s")
+		put(part, name, of, what+" p90", load.P90, "s")
+		put(part, name, of, what+" p99", load.P99, "s")
+		put(part, name, of, what+" slowest", load.Max, "s")
+		put(part, name, of, what+" failed", float64(load.Failed), "operations")
 	}
+
 	put(part, name, "", "survives any disks", float64(s.Guaranteed.Disks), "disks")
 	put(part, name, "", "survives any nodes", float64(s.Guaranteed.Nodes), "nodes")
 	put(part, name, "", "survives any racks", float64(s.Guaranteed.Racks), "racks")
@@ -275,10 +294,12 @@ func writeSchemeCSV(part string, s *result.SchemeResult, put csvRowWriter) {
 			put(part, name, fmt.Sprintf("%d %ss lost", i+1, f.noun), "expected loss", share, "share")
 		}
 	}
+
 	if s.Rebuild.Needed && s.Rebuild.Complete {
 		put(part, name, "", "throttled disk rebuild", s.Rebuild.Seconds, "s")
 		put(part, name, "", "throttled disk rebuild: network per byte", s.Rebuild.NetPerByte, "ratio")
 	}
+
 	put(part, name, "", "space", s.Space.Ratio, "ratio")
 	put(part, name, "mixed sizes", "space", s.MixedOverhead, "ratio")
 	put(part, name, "synced writes", "p50", s.Synced.Seconds, "s")
@@ -291,42 +312,46 @@ func writeSchemeCSV(part string, s *result.SchemeResult, put csvRowWriter) {
 		put(part, name, of, "replicas per file", f.Replicas, "replicas")
 		put(part, name, of, "network per byte", f.NetPerByte, "ratio")
 	}
-	load("healthy", "write", s.Write)
-	load("healthy", "read", s.Read)
-	if a := s.Array; a != nil {
-		put(part, name, "array", "write rate", a.WriteRate, "bytes/s")
-		put(part, name, "array", "read rate", a.ReadRate, "bytes/s")
-		put(part, name, "array", "degraded read rate", a.Degraded, "bytes/s")
-		put(part, name, "array", "sum of disks", a.SumRate, "bytes/s")
+
+	putWorkload("healthy", "write", s.Write)
+	putWorkload("healthy", "read", s.Read)
+	if array := s.Array; array != nil {
+		put(part, name, "array", "write rate", array.WriteRate, "bytes/s")
+		put(part, name, "array", "read rate", array.ReadRate, "bytes/s")
+		put(part, name, "array", "degraded read rate", array.Degraded, "bytes/s")
+		put(part, name, "array", "sum of disks", array.SumRate, "bytes/s")
 	}
-	for _, f := range s.Faults {
-		of := string(f.Fault)
-		load(of, "read", f.Read)
-		load(of, "write", f.Write)
-		load(of, "read while rebuilding", f.Rebuilding)
-		load(of, "hedged read", f.Hedged)
-		if p := f.Repair; p.Needed {
-			put(part, name, of, "detected after", p.Detect, "s")
-			put(part, name, of, "repair time", p.Seconds, "s")
-			put(part, name, of, "repair complete", boolToFloat(p.Complete), "0 or 1")
-			put(part, name, of, "rebuilt", float64(p.Rebuilt), "bytes")
-			put(part, name, of, "rebuild rate", p.Rate, "bytes/s")
-			put(part, name, of, "rebuild limit", p.Limit, "bytes/s")
-			put(part, name, of, "rebuild CPU per byte", p.CPUPerByte, "s")
-			put(part, name, of, "rebuild machine too busy", boolToFloat(p.Strain.Busy), "0 or 1")
-			put(part, name, of, "moved per byte rebuilt", p.MovedPerByte, "ratio")
-			put(part, name, of, "rebuild over the network", float64(p.NetBytes), "bytes")
-			put(part, name, of, "rebuild read from disks", float64(p.DiskRead), "bytes")
-			put(part, name, of, "rebuild written to disks", float64(p.DiskWritten), "bytes")
+
+	for _, fault := range s.Faults {
+		of := string(fault.Fault)
+		putWorkload(of, "read", fault.Read)
+		putWorkload(of, "write", fault.Write)
+		putWorkload(of, "read while rebuilding", fault.Rebuilding)
+		putWorkload(of, "hedged read", fault.Hedged)
+
+		if repair := fault.Repair; repair.Needed {
+			put(part, name, of, "detected after", repair.Detect, "s")
+			put(part, name, of, "repair time", repair.Seconds, "s")
+			put(part, name, of, "repair complete", boolToFloat(repair.Complete), "0 or 1")
+			put(part, name, of, "rebuilt", float64(repair.Rebuilt), "bytes")
+			put(part, name, of, "rebuild rate", repair.Rate, "bytes/s")
+			put(part, name, of, "rebuild limit", repair.Limit, "bytes/s")
+			put(part, name, of, "rebuild CPU per byte", repair.CPUPerByte, "s")
+			put(part, name, of, "rebuild machine too busy", boolToFloat(repair.Strain.Busy), "0 or 1")
+			put(part, name, of, "moved per byte rebuilt", repair.MovedPerByte, "ratio")
+			put(part, name, of, "rebuild over the network", float64(repair.NetBytes), "bytes")
+			put(part, name, of, "rebuild read from disks", float64(repair.DiskRead), "bytes")
+			put(part, name, of, "rebuild written to disks", float64(repair.DiskWritten), "bytes")
 		}
-		put(part, name, of, "tested", boolToFloat(f.Untested == ""), "0 or 1")
-		put(part, name, of, "bytes at risk", float64(f.AtRisk), "bytes")
-		put(part, name, of, "user bytes", float64(f.Survived.Bytes), "bytes")
-		put(part, name, of, "lost bytes", float64(f.Survived.LostBytes), "bytes")
-		if f.Fault.LosesComponents() {
-			put(part, name, of, "predicted lost bytes", float64(f.PredictedBytes), "bytes")
+
+		put(part, name, of, "tested", boolToFloat(fault.Untested == ""), "0 or 1")
+		put(part, name, of, "bytes at risk", float64(fault.AtRisk), "bytes")
+		put(part, name, of, "user bytes", float64(fault.Survived.Bytes), "bytes")
+		put(part, name, of, "lost bytes", float64(fault.Survived.LostBytes), "bytes")
+		if fault.Fault.LosesComponents() {
+			put(part, name, of, "predicted lost bytes", float64(fault.PredictedBytes), "bytes")
 		}
-		put(part, name, of, "wrong bytes", float64(f.Survived.WrongBytes), "bytes")
+		put(part, name, of, "wrong bytes", float64(fault.Survived.WrongBytes), "bytes")
 	}
 }
 
