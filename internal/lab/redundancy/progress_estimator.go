@@ -53,6 +53,7 @@ func newProgressEstimator(cfg *Config) *progressEstimator {
 		p.names = append(p.names, string(f))
 	}
 	p.names = append(p.names, "small writes")
+
 	p.step.Rounds = cfg.Setup.Repeat
 	p.step.Total = p.step.Rounds * len(cfg.Schemes) * len(p.names)
 	return p
@@ -66,13 +67,13 @@ func EstimateDuration(cfg Config) time.Duration {
 	return p.remainingTime()
 }
 
-// advanceToScheme moves to the first step of scheme s in the given round.
-func (p *progressEstimator) advanceToScheme(s result.Scheme, round int) {
-	p.step.Scheme = s
+// advanceToScheme moves to the first step of the scheme in the given round, which counts from 0.
+func (p *progressEstimator) advanceToScheme(scheme result.Scheme, round int) {
+	p.step.Scheme = scheme
 	p.step.Round = round + 1
 	p.stepIndex = 0
 	p.begun = time.Now()
-	p.step.Done = (round*len(p.cfg.Schemes) + p.schemeIndex(s)) * len(p.names)
+	p.step.Done = (round*len(p.cfg.Schemes) + p.schemeIndex(scheme)) * len(p.names)
 }
 
 func (p *progressEstimator) schemeIndex(s result.Scheme) int {
@@ -81,20 +82,22 @@ func (p *progressEstimator) schemeIndex(s result.Scheme) int {
 
 // finishStep records the duration of the current step and starts the next.
 func (p *progressEstimator) finishStep() {
-	k := stepKey{p.step.Scheme, p.names[p.stepIndex]}
-	p.lastDuration[k] = time.Since(p.begun)
-	p.spent += p.lastDuration[k]
-	p.expected += p.typicalStepDuration(k)
-	p.stepIndex, p.begun = p.stepIndex+1, time.Now()
+	key := stepKey{p.step.Scheme, p.names[p.stepIndex]}
+	p.lastDuration[key] = time.Since(p.begun)
+	p.spent += p.lastDuration[key]
+	p.expected += p.typicalStepDuration(key)
+
+	p.stepIndex++
+	p.begun = time.Now()
 	p.step.Done++
 }
 
-func (p *progressEstimator) typicalStepDuration(k stepKey) time.Duration {
-	d := secondsToDuration(shortRunSeconds[k.name])
+func (p *progressEstimator) typicalStepDuration(key stepKey) time.Duration {
+	d := secondsToDuration(shortRunSeconds[key.name])
 	if p.cfg.Setup.Full {
-		d = secondsToDuration(fullRunSeconds[k.name])
+		d = secondsToDuration(fullRunSeconds[key.name])
 	}
-	if usesRAIDArrays(k.scheme) {
+	if usesRAIDArrays(key.scheme) {
 		d = d * 4 / 3
 	}
 	return d
@@ -102,29 +105,35 @@ func (p *progressEstimator) typicalStepDuration(k stepKey) time.Duration {
 
 // remainingTime estimates the duration of all unfinished steps.
 func (p *progressEstimator) remainingTime() (sum time.Duration) {
-	ratio := 1.0
+	slowdown := 1.0
 	if p.expected > 0 {
-		ratio = float64(p.spent) / float64(p.expected)
+		slowdown = float64(p.spent) / float64(p.expected)
 	}
+
 	for round := p.step.Round - 1; round < p.step.Rounds; round++ {
-		for i, s := range p.cfg.Schemes {
+		for i, scheme := range p.cfg.Schemes {
 			for j, name := range p.names {
-				if (round*len(p.cfg.Schemes)+i)*len(p.names)+j < p.step.Done {
+				stepNumber := (round*len(p.cfg.Schemes)+i)*len(p.names) + j
+				if stepNumber < p.step.Done {
 					continue
 				}
-				k := stepKey{s, name}
-				if d, ok := p.lastDuration[k]; ok {
+
+				key := stepKey{scheme, name}
+				if d, ok := p.lastDuration[key]; ok {
 					sum += d
 				} else {
-					sum += time.Duration(ratio * float64(p.typicalStepDuration(k)))
+					sum += time.Duration(slowdown * float64(p.typicalStepDuration(key)))
 				}
 			}
 		}
 	}
+
+	// The sum includes all of the current step, of which a part has passed.
 	return max(0, sum-time.Since(p.begun))
 }
 
 func (p *progressEstimator) reportStep(format string, args ...any) {
-	p.step.Doing, p.step.Left = fmt.Sprintf(format, args...), p.remainingTime()
+	p.step.Doing = fmt.Sprintf(format, args...)
+	p.step.Left = p.remainingTime()
 	p.cfg.Progress(p.step)
 }

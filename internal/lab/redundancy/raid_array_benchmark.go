@@ -15,40 +15,47 @@ import (
 
 // benchmarkRAIDArray measures large reads and writes on one RAID-5 array, without a cluster.
 func (bc *benchCluster) benchmarkRAIDArray(ctx context.Context) (*result.Array, error) {
-	s := &bc.cfg.Setup
+	setup := &bc.cfg.Setup
 	bc.reportStep("a single array")
+
 	dir := path.Join(bc.dir, "array")
 	disks := map[string]*slowfs.Disk{}
 	cfg := array.Config{}
-	for i := range s.DisksPerNode {
-		d := path.Join(dir, "disk"+strconv.Itoa(i+1))
-		if err := bc.cfg.FS.MkdirAll(d); err != nil {
+	for i := range setup.DisksPerNode {
+		diskDir := path.Join(dir, "disk"+strconv.Itoa(i+1))
+		if err := bc.cfg.FS.MkdirAll(diskDir); err != nil {
 			return nil, fmt.Errorf("redundancy: %w", err)
 		}
-		disks[d] = slowfs.NewDisk(int64(s.DiskRate), secondsToDuration(s.DiskLatency))
-		cfg.Members = append(cfg.Members, array.Member{Dir: d})
+		disks[diskDir] = slowfs.NewDisk(int64(setup.DiskRate), secondsToDuration(setup.DiskLatency))
+		cfg.Members = append(cfg.Members, array.Member{Dir: diskDir})
 	}
 	cfg.FS = slowfs.New(bc.cfg.FS, disks)
-	a, err := array.Open(cfg)
+
+	volume, err := array.Open(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("redundancy: %w", err)
 	}
-	defer a.Close()
-	size := max(1<<20, s.DataBytes/8)
-	r := &result.Array{SumRate: s.DiskRate * float64(s.DisksPerNode)}
+	defer volume.Close()
+
+	size := max(1<<20, setup.DataBytes/8)
+	rates := &result.Array{SumRate: setup.DiskRate * float64(setup.DisksPerNode)}
 	before := bc.sampleCounters()
-	if r.WriteRate, err = measureRate(size, func() error { return writeLargeFile(ctx, a, "/large", size) }); err != nil {
+	write := func() error { return writeLargeFile(ctx, volume, "/large", size) }
+	read := func() error { return readLargeFile(ctx, volume, "/large", size) }
+	if rates.WriteRate, err = measureRate(size, write); err != nil {
 		return nil, err
 	}
-	if r.ReadRate, err = measureRate(size, func() error { return readLargeFile(ctx, a, "/large", size) }); err != nil {
+	if rates.ReadRate, err = measureRate(size, read); err != nil {
 		return nil, err
 	}
+
 	disks[cfg.Members[0].Dir].Unplug()
-	if r.Degraded, err = measureRate(size, func() error { return readLargeFile(ctx, a, "/large", size) }); err != nil {
+	if rates.Degraded, err = measureRate(size, read); err != nil {
 		return nil, err
 	}
-	r.Strain = bc.sampleCounters().usageSince(before, s.CPUs).strain
-	return r, nil
+
+	rates.Strain = bc.sampleCounters().usageSince(before, setup.CPUs).strain
+	return rates, nil
 }
 
 // measureRate runs do, which transfers n bytes, and returns the rate in bytes per second.
@@ -106,6 +113,7 @@ func removeAll(fs vfs.FS, dir string) error {
 	if err != nil {
 		return fmt.Errorf("redundancy: %w", err)
 	}
+
 	for _, e := range entries {
 		name := path.Join(dir, e.Name)
 		if e.Dir {
@@ -117,6 +125,7 @@ func removeAll(fs vfs.FS, dir string) error {
 			return fmt.Errorf("redundancy: %w", err)
 		}
 	}
+
 	if err := fs.Remove(dir); err != nil && !isNotExist(err) {
 		return fmt.Errorf("redundancy: %w", err)
 	}

@@ -17,123 +17,147 @@ func Run(ctx context.Context, cfg Config) (*result.Run, error) {
 		return nil, err
 	}
 	cfg.applyDefaults()
-	r := &result.Run{Begun: time.Now(), Setup: cfg.Setup}
+
+	run := &result.Run{Begun: time.Now(), Setup: cfg.Setup}
 	steps := newProgressEstimator(&cfg)
+
 	// Run all schemes within each round, so that changes in host load affect them equally and the
 	// first round already yields a comparison.
 	for round := range cfg.Setup.Repeat {
-		r.Rounds = append(r.Rounds, result.Round{})
-		for _, s := range cfg.Schemes {
-			one := runScheme(ctx, &cfg, s, round, steps)
+		run.Rounds = append(run.Rounds, result.Round{})
+		for _, scheme := range cfg.Schemes {
+			measured := runScheme(ctx, &cfg, scheme, round, steps)
 			if ctx.Err() != nil {
-				r.Interrupted = fmt.Sprintf("interrupted in round %d of %d, %s", round+1, cfg.Setup.Repeat, s.Title())
+				run.Interrupted = fmt.Sprintf("interrupted in round %d of %d, %s",
+					round+1, cfg.Setup.Repeat, scheme.Title())
 				break
 			}
-			r.Rounds[round].Schemes = append(r.Rounds[round].Schemes, one)
+			run.Rounds[round].Schemes = append(run.Rounds[round].Schemes, measured)
 		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	if n := len(r.Rounds); len(r.Rounds[n-1].Schemes) == 0 {
-		r.Rounds = r.Rounds[:n-1]
+
+	// Drop the last round if it was interrupted before any scheme had finished.
+	if n := len(run.Rounds); len(run.Rounds[n-1].Schemes) == 0 {
+		run.Rounds = run.Rounds[:n-1]
 	}
-	r.Schemes = result.SummarizeRounds(r.Rounds)
-	r.Seconds = time.Since(r.Begun).Seconds()
-	if r.Interrupted != "" {
-		return r, fmt.Errorf("redundancy: %s: %w", r.Interrupted, ctx.Err())
+	run.Schemes = result.SummarizeRounds(run.Rounds)
+	run.Seconds = time.Since(run.Begun).Seconds()
+
+	if run.Interrupted != "" {
+		return run, fmt.Errorf("redundancy: %s: %w", run.Interrupted, ctx.Err())
 	}
-	return r, nil
+	return run, nil
 }
 
-func runScheme(ctx context.Context, cfg *Config, scheme result.Scheme, round int, p *progressEstimator) (r result.SchemeResult) {
+func runScheme(
+	ctx context.Context, cfg *Config, scheme result.Scheme, round int, progress *progressEstimator,
+) (res result.SchemeResult) {
 	begun := time.Now()
-	r = result.SchemeResult{Scheme: scheme, Title: scheme.Title(), Guaranteed: cfg.Setup.GuaranteedFaultTolerance(scheme)}
-	p.advanceToScheme(scheme, round)
-	p.reportStep("starting %d nodes", cfg.Setup.Datanodes)
+	res = result.SchemeResult{
+		Scheme:     scheme,
+		Title:      scheme.Title(),
+		Guaranteed: cfg.Setup.GuaranteedFaultTolerance(scheme),
+	}
+	progress.advanceToScheme(scheme, round)
+	progress.reportStep("starting %d nodes", cfg.Setup.Datanodes)
+
 	// The scaled-down blocks stand for full-size ones, which bypass the write-ahead log.
 	var tuning clusterTuning
 	if cfg.Setup.BlockBytes < 256<<10 {
 		tuning.arrayUnit = 32 << 10 // half the default, so that a small block still fills whole stripes
 	}
-	err := runOnNewCluster(ctx, cfg, scheme, round, tuning, p, func(bc *benchCluster) error {
-		defer func() { r.CPU = bc.peakCPU }()
-		return bc.runAllMeasurements(ctx, &r, p)
+	err := runOnNewCluster(ctx, cfg, scheme, round, tuning, progress, func(bc *benchCluster) error {
+		defer func() { res.CPU = bc.peakCPU }()
+		return bc.runAllMeasurements(ctx, &res, progress)
 	})
+
 	if err == nil {
-		r.MixedOverhead, err = measureMixedOverhead(ctx, *cfg, scheme, round, p)
+		res.MixedOverhead, err = measureMixedOverhead(ctx, *cfg, scheme, round, progress)
 	}
 	if err == nil {
-		r.Synced, err = measureSyncedWrites(ctx, *cfg, scheme, round, p)
+		res.Synced, err = measureSyncedWrites(ctx, *cfg, scheme, round, progress)
 	}
 	if err == nil {
-		p.finishStep()
+		progress.finishStep()
 	}
 	if err != nil {
-		r.Err = err.Error()
+		res.Err = err.Error()
 	}
-	r.Seconds = time.Since(begun).Seconds()
-	return r
+
+	res.Seconds = time.Since(begun).Seconds()
+	return res
 }
 
-// runOnNewCluster calls measure with a new cluster, and then removes that.
+// runOnNewCluster calls measure with a new cluster, and then closes and removes the cluster.
 func runOnNewCluster(
 	ctx context.Context, cfg *Config, scheme result.Scheme, round int, tuning clusterTuning,
-	p *progressEstimator, measure func(*benchCluster) error,
+	progress *progressEstimator, measure func(*benchCluster) error,
 ) error {
-	bc, err := newBenchCluster(ctx, cfg, scheme, round, tuning, p.reportStep)
+	bc, err := newBenchCluster(ctx, cfg, scheme, round, tuning, progress.reportStep)
 	if err != nil {
 		return err
 	}
 	return errors.Join(measure(bc), bc.close(), removeAll(cfg.FS, bc.dir))
 }
 
-// runAllMeasurements fills in r, first for the healthy cluster and then for each fault.
-func (bc *benchCluster) runAllMeasurements(ctx context.Context, r *result.SchemeResult, p *progressEstimator) (err error) {
+// runAllMeasurements fills in res, first for the healthy cluster and then for each fault.
+func (bc *benchCluster) runAllMeasurements(
+	ctx context.Context, res *result.SchemeResult, progress *progressEstimator,
+) (err error) {
 	if bc.cfg.Setup.Full {
 		if usesRAIDArrays(bc.scheme) {
-			if r.Array, err = bc.benchmarkRAIDArray(ctx); err != nil {
+			if res.Array, err = bc.benchmarkRAIDArray(ctx); err != nil {
 				return err
 			}
 		}
-		if err := bc.measureSmallFiles(ctx, r); err != nil {
+		if err := bc.measureSmallFiles(ctx, res); err != nil {
 			return err
 		}
-		p.finishStep()
+		progress.finishStep()
 	}
-	if err := bc.writeDataSet(ctx, r, p); err != nil {
+
+	if err := bc.writeDataSet(ctx, res, progress); err != nil {
 		return err
 	}
-	p.finishStep()
+	progress.finishStep()
+
 	bc.reportStep("reading")
 	var survived result.ReadBack
-	if r.Read, survived, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{}); err != nil {
+	if res.Read, survived, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{}); err != nil {
 		return err
 	}
 	if survived.LostFiles > 0 || survived.WrongBytes > 0 {
-		return fmt.Errorf("redundancy: without any fault %d files were lost and %d bytes wrong", survived.LostFiles, survived.WrongBytes)
+		return fmt.Errorf("redundancy: without any fault %d files were lost and %d bytes wrong",
+			survived.LostFiles, survived.WrongBytes)
 	}
+
 	blocks, err := bc.fetchPlacement(ctx)
 	if err != nil {
 		return err
 	}
-	if r.ExpectedLoss, err = blocks.expectedLoss(); err != nil {
+	if res.ExpectedLoss, err = blocks.expectedLoss(); err != nil {
 		return err
 	}
-	p.finishStep()
-	if r.Rebuild, err = bc.measureDiskRebuild(ctx); err != nil {
+	progress.finishStep()
+
+	if res.Rebuild, err = bc.measureDiskRebuild(ctx); err != nil {
 		return err
 	}
-	p.finishStep()
-	for _, f := range bc.cfg.Faults {
-		bc.reportStep("%s", f.Title())
-		res, err := bc.injectAndMeasureFault(ctx, f)
-		r.Faults = append(r.Faults, res)
+	progress.finishStep()
+
+	for _, fault := range bc.cfg.Faults {
+		bc.reportStep("%s", fault.Title())
+		faultResult, err := bc.injectAndMeasureFault(ctx, fault)
+		res.Faults = append(res.Faults, faultResult)
 		if err != nil {
 			return err
 		}
-		p.finishStep()
+		progress.finishStep()
 	}
+
 	return bc.verifyAllData(ctx)
 }
 
@@ -141,55 +165,64 @@ func (bc *benchCluster) runAllMeasurements(ctx context.Context, r *result.Scheme
 // a pause of the host can make the NameNode declare DataNodes dead temporarily.
 func (bc *benchCluster) verifyAllData(ctx context.Context) error {
 	bc.scaleAllRates(0)
-	var s result.ReadBack
+
+	var readBack result.ReadBack
 	for try := range 3 {
 		bc.reportStep("verifying all data again")
 		var err error
-		if _, s, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{}); err != nil {
+		if _, readBack, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{}); err != nil {
 			return err
 		}
-		if s.LostFiles == 0 || s.WrongBytes > 0 || try == 2 {
+		if readBack.LostFiles == 0 || readBack.WrongBytes > 0 || try == 2 {
 			break
 		}
 		if err := bc.restoreClusterAfterFault(ctx); err != nil {
 			return err
 		}
 	}
-	if s.LostFiles > 0 || s.WrongBytes > 0 {
-		return fmt.Errorf("redundancy: after all faults were over %d files were lost and %d bytes wrong", s.LostFiles, s.WrongBytes)
+
+	if readBack.LostFiles > 0 || readBack.WrongBytes > 0 {
+		return fmt.Errorf("redundancy: after all faults were over %d files were lost and %d bytes wrong",
+			readBack.LostFiles, readBack.WrongBytes)
 	}
 	return nil
 }
 
 // writeDataSet writes all files and waits until replication and parity encoding have finished.
-func (bc *benchCluster) writeDataSet(ctx context.Context, r *result.SchemeResult, p *progressEstimator) (err error) {
+func (bc *benchCluster) writeDataSet(
+	ctx context.Context, res *result.SchemeResult, progress *progressEstimator,
+) (err error) {
 	bc.reportStep("writing")
 	before := bc.sampleCounters()
-	if r.Write, err = bc.writeFiles(ctx, bc.allFileNumbers(), bc.cfg.fileSize); err != nil {
+	if res.Write, err = bc.writeFiles(ctx, bc.allFileNumbers(), bc.cfg.fileSize); err != nil {
 		return err
 	}
-	if r.Write.Failed > 0 {
-		return fmt.Errorf("redundancy: %d files could not be written", r.Write.Failed)
+	if res.Write.Failed > 0 {
+		return fmt.Errorf("redundancy: %d files could not be written", res.Write.Failed)
 	}
+
 	closed := time.Now()
-	if r.Space.WrittenBytes, err = bc.storedBytesOnNodes(bc.nodes); err != nil {
+	if res.Space.WrittenBytes, err = bc.storedBytesOnNodes(bc.nodes); err != nil {
 		return err
 	}
-	p.finishStep()
+	progress.finishStep()
+
 	bc.reportStep("waiting for encoding to finish")
-	end, err := bc.waitUntilClusterIdle(ctx)
+	idleSince, err := bc.waitUntilClusterIdle(ctx)
 	if err != nil {
 		return err
 	}
-	u := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
-	n := float64(bc.cfg.Setup.DataBytes)
-	r.Write.NetPerByte = float64(u.link.Received+u.client.Received) / n
-	r.Write.CPUPerByte = u.cpuSeconds / n
-	r.Write.DiskReadPerByte = float64(u.disk.BytesRead) / n
-	r.Write.DiskWritePerByte = float64(u.disk.BytesWritten) / n
-	r.Space.UserBytes = bc.cfg.Setup.DataBytes
-	r.Space.EncodeSeconds = max(0, end.Sub(closed).Seconds())
-	r.Space.StoredBytes, err = bc.storedBytesOnNodes(bc.nodes)
-	r.Space.Ratio = float64(r.Space.StoredBytes) / n
+
+	usage := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
+	userBytes := float64(bc.cfg.Setup.DataBytes)
+	res.Write.NetPerByte = float64(usage.link.Received+usage.client.Received) / userBytes
+	res.Write.CPUPerByte = usage.cpuSeconds / userBytes
+	res.Write.DiskReadPerByte = float64(usage.disk.BytesRead) / userBytes
+	res.Write.DiskWritePerByte = float64(usage.disk.BytesWritten) / userBytes
+
+	res.Space.UserBytes = bc.cfg.Setup.DataBytes
+	res.Space.EncodeSeconds = max(0, idleSince.Sub(closed).Seconds())
+	res.Space.StoredBytes, err = bc.storedBytesOnNodes(bc.nodes)
+	res.Space.Ratio = float64(res.Space.StoredBytes) / userBytes
 	return err
 }

@@ -26,18 +26,26 @@ func listMixedFileSizes(count int) []int64 {
 
 // measureMixedOverhead stores files of mixed sizes, and returns the bytes on the disks per user
 // byte. Blocks, cells and stripe units are all a sixteenth of their default sizes, like the files.
-func measureMixedOverhead(ctx context.Context, cfg Config, scheme result.Scheme, round int, p *progressEstimator) (overhead float64, err error) {
-	p.reportStep("writing files of mixed sizes")
-	s := &cfg.Setup
-	s.DiskRate, s.LinkRate, s.DiskLatency, s.LinkLatency = 0, 0, 0, 0
-	s.BlockBytes, s.Clients = 128<<20/16, 4
-	s.Full = false
-	err = runOnNewCluster(ctx, &cfg, scheme, round, clusterTuning{arrayUnit: 64 << 10 / 16}, p, func(bc *benchCluster) error {
+func measureMixedOverhead(
+	ctx context.Context, cfg Config, scheme result.Scheme, round int, progress *progressEstimator,
+) (overhead float64, err error) {
+	progress.reportStep("writing files of mixed sizes")
+
+	setup := &cfg.Setup
+	setup.DiskRate, setup.DiskLatency = 0, 0
+	setup.LinkRate, setup.LinkLatency = 0, 0
+	setup.BlockBytes = 128 << 20 / 16
+	setup.Clients = 4
+	setup.Full = false
+	tuning := clusterTuning{arrayUnit: 64 << 10 / 16}
+
+	err = runOnNewCluster(ctx, &cfg, scheme, round, tuning, progress, func(bc *benchCluster) error {
 		empty, err := bc.storedBytesOnNodes(bc.nodes) // even an empty array has files
 		if err != nil {
 			return err
 		}
-		sizes := listMixedFileSizes(s.CountMixedFiles())
+
+		sizes := listMixedFileSizes(setup.CountMixedFiles())
 		files := make([]int, len(sizes))
 		for i := range files {
 			files[i] = i
@@ -49,6 +57,7 @@ func measureMixedOverhead(ctx context.Context, cfg Config, scheme result.Scheme,
 		if load.Failed > 0 {
 			return fmt.Errorf("redundancy: %d files of mixed sizes could not be written", load.Failed)
 		}
+
 		if _, err := bc.waitUntilClusterIdle(ctx); err != nil {
 			return err
 		}
@@ -61,27 +70,37 @@ func measureMixedOverhead(ctx context.Context, cfg Config, scheme result.Scheme,
 
 // measureSyncedWrites measures the small synced writes of a log on an otherwise idle cluster, with
 // the default stripe unit and with small writes logged. Erasure-coded files cannot be synced.
-func measureSyncedWrites(ctx context.Context, cfg Config, scheme result.Scheme, round int, p *progressEstimator) (r result.SyncedWrites, err error) {
+func measureSyncedWrites(
+	ctx context.Context, cfg Config, scheme result.Scheme, round int, progress *progressEstimator,
+) (synced result.SyncedWrites, err error) {
 	const writes = 32
 	layout := scheme.Layout(cfg.Setup.Parity)
 	if layout.Striped {
-		return r, nil
+		return synced, nil
 	}
-	p.reportStep("syncing small writes")
-	s := &cfg.Setup
-	s.Datanodes, s.Racks, s.Clients = 1+layout.Spare, 1, 1
-	s.BlockBytes = 128 << 20
-	err = runOnNewCluster(ctx, &cfg, scheme, round, clusterTuning{logsSmallWrites: true}, p, func(bc *benchCluster) error {
-		w, err := bc.clients[0].client.Create(ctx, fileName(0), client.CreateOptions{Replication: bc.replicationFactor()})
+
+	progress.reportStep("syncing small writes")
+	setup := &cfg.Setup
+	setup.Datanodes = 1 + layout.Spare
+	setup.Racks = 1
+	setup.Clients = 1
+	setup.BlockBytes = 128 << 20
+	tuning := clusterTuning{logsSmallWrites: true}
+
+	err = runOnNewCluster(ctx, &cfg, scheme, round, tuning, progress, func(bc *benchCluster) error {
+		opts := client.CreateOptions{Replication: bc.replicationFactor()}
+		writer, err := bc.clients[0].client.Create(ctx, fileName(0), opts)
 		if err != nil {
 			return err
 		}
+
 		record := make([]byte, result.SyncedWriteBytes)
 		writeAndSync := func() error {
-			_, err := w.Write(record)
-			return errors.Join(err, w.Sync(false))
+			_, err := writer.Write(record)
+			return errors.Join(err, writer.Sync(false))
 		}
-		err = writeAndSync() // the first one creates the replicas
+		err = writeAndSync() // not measured, because the first write creates the replicas
+
 		before := bc.sampleCounters()
 		var latencies []float64
 		for len(latencies) < writes && err == nil {
@@ -89,12 +108,15 @@ func measureSyncedWrites(ctx context.Context, cfg Config, scheme result.Scheme, 
 			err = writeAndSync()
 			latencies = append(latencies, time.Since(began).Seconds())
 		}
-		u := bc.sampleCounters().usageSince(before, s.CPUs)
-		r = result.SyncedWrites{
-			Seconds: result.Median(latencies), Strain: u.strain,
-			DiskPerByte: float64(u.disk.BytesRead+u.disk.BytesWritten) / (writes * result.SyncedWriteBytes),
+
+		usage := bc.sampleCounters().usageSince(before, setup.CPUs)
+		diskBytes := usage.disk.BytesRead + usage.disk.BytesWritten
+		synced = result.SyncedWrites{
+			Seconds:     result.Median(latencies),
+			Strain:      usage.strain,
+			DiskPerByte: float64(diskBytes) / (writes * result.SyncedWriteBytes),
 		}
-		return errors.Join(err, w.Close())
+		return errors.Join(err, writer.Close())
 	})
-	return r, err
+	return synced, err
 }

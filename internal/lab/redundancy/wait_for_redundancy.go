@@ -26,56 +26,62 @@ func (c *Config) parityGroupFillTimeout() time.Duration {
 // noProgressTimeout returns how long to wait without progress before giving up. It is a multiple of
 // the longest single step, such as detecting a dead node or transferring a parity group.
 func (c *Config) noProgressTimeout() time.Duration {
-	s := &c.Setup
-	p := max(20*time.Second, 2*c.DeadAfter)
-	for _, rate := range []float64{s.DiskRate, s.LinkRate} {
+	setup := &c.Setup
+	timeout := max(20*time.Second, 2*c.DeadAfter)
+	for _, rate := range []float64{setup.DiskRate, setup.LinkRate} {
 		if rate > 0 {
-			p = max(p, secondsToDuration(4*float64(s.BlockBytes)*float64(s.Parity+1)/rate))
+			timeout = max(timeout, secondsToDuration(4*float64(setup.BlockBytes)*float64(setup.Parity+1)/rate))
 		}
 	}
-	return min(p, c.SettleLimit)
+	return min(timeout, c.SettleLimit)
 }
 
 // describePendingWork lists the work that remains until full redundancy, or returns "".
-func describePendingWork(s blockmanager.Stats) string {
-	var what []string
+func describePendingWork(stats blockmanager.Stats) string {
+	var pending []string
 	add := func(n int64, name string) {
 		if n > 0 {
-			what = append(what, fmt.Sprintf("%d %s", n, name))
+			pending = append(pending, fmt.Sprintf("%d %s", n, name))
 		}
 	}
-	add(s.Blocks.UnderConstruction, "being written")
-	add(s.Blocks.LowRedundancy, "under-replicated")
-	add(s.Blocks.PendingRepair, "pending replication")
-	add(s.Blocks.Excess+s.Blocks.PendingDeletion, "pending deletion")
-	add(int64(s.Nodes.ReportsPending), "volumes to report")
-	add(int64(s.Nodes.PendingDead), "dead volumes to clean up")
-	add(s.Parity.Forming, "parity blocks being encoded")
-	add(s.Parity.Degraded, "to be reconstructed from parity")
-	add(s.Parity.Leaving, "leaving their parity group")
-	add(s.Stripes.Degraded, "internal blocks to be reconstructed")
-	return strings.Join(what, ", ")
+
+	add(stats.Blocks.UnderConstruction, "being written")
+	add(stats.Blocks.LowRedundancy, "under-replicated")
+	add(stats.Blocks.PendingRepair, "pending replication")
+	add(stats.Blocks.Excess+stats.Blocks.PendingDeletion, "pending deletion")
+	add(int64(stats.Nodes.ReportsPending), "volumes to report")
+	add(int64(stats.Nodes.PendingDead), "dead volumes to clean up")
+	add(stats.Parity.Forming, "parity blocks being encoded")
+	add(stats.Parity.Degraded, "to be reconstructed from parity")
+	add(stats.Parity.Leaving, "leaving their parity group")
+	add(stats.Stripes.Degraded, "internal blocks to be reconstructed")
+	return strings.Join(pending, ", ")
 }
 
 // waitFor calls check until it returns true. It fails with an *unsettledError after
 // Config.SettleLimit, or earlier if the status text that check returns stops changing.
 func (bc *benchCluster) waitFor(ctx context.Context, what string, check func() (bool, string)) error {
-	begun, timeout := time.Now(), bc.cfg.noProgressTimeout()
-	lastChange, last := begun, ""
+	begun := time.Now()
+	timeout := bc.cfg.noProgressTimeout()
+	lastChange, lastStatus := begun, ""
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+
 	for {
 		done, status := check()
 		if done {
 			return nil
 		}
-		if status != last {
-			lastChange, last = time.Now(), status
+
+		if status != lastStatus {
+			lastChange, lastStatus = time.Now(), status
 		}
 		if time.Since(begun) > bc.cfg.SettleLimit || time.Since(lastChange) > timeout {
-			bc.cfg.Log.Info("redundancy: timed out", "for", what, "how", status, "stats", fmt.Sprintf("%+v", bc.blockStats()))
+			bc.cfg.Log.Info("redundancy: timed out", "for", what, "how", status,
+				"stats", fmt.Sprintf("%+v", bc.blockStats()))
 			return &unsettledError{what, status, time.Since(begun).Round(time.Second)}
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -100,23 +106,26 @@ func (bc *benchCluster) waitUntilClusterIdle(ctx context.Context) (since time.Ti
 	var changed time.Time
 	quiet := false
 	err = bc.waitFor(ctx, "the cluster to become idle", func() (bool, string) {
-		s := bc.blockStats()
-		what := describePendingWork(s)
-		if what == "" && bc.hasDegradedRAIDArray(ctx) {
-			what = "an array is being rebuilt"
+		stats := bc.blockStats()
+		pending := describePendingWork(stats)
+		if pending == "" && bc.hasDegradedRAIDArray(ctx) {
+			pending = "an array is being rebuilt"
 		}
-		if n := s.Parity.Candidates; n != ungrouped {
+
+		if n := stats.Parity.Candidates; n != ungrouped {
 			ungrouped = n
 			changed = time.Now()
 			quiet = false
 		}
-		if what != "" {
+
+		if pending != "" {
 			quiet = false
-			return false, what
+			return false, pending
 		}
 		if !quiet {
 			quiet, since = true, time.Now()
 		}
+
 		if ungrouped > 0 && time.Since(changed) < 4*bc.cfg.parityGroupFillTimeout() {
 			return false, fmt.Sprintf("%d waiting for a parity group", ungrouped)
 		}
@@ -142,14 +151,15 @@ func (bc *benchCluster) hasDegradedRAIDArray(ctx context.Context) bool {
 
 // isNodeDegraded reports whether DataNode i is unresponsive or has a degraded or rebuilding array.
 func (bc *benchCluster) isNodeDegraded(ctx context.Context, i int) bool {
-	a := bc.newRAIDAdminClient(i)
-	defer a.Close()
-	s, err := a.ArrayStatus(ctx, &control.ArrayStatusRequest{})
+	admin := bc.newRAIDAdminClient(i)
+	defer admin.Close()
+	status, err := admin.ArrayStatus(ctx, &control.ArrayStatusRequest{})
 	if err != nil {
 		bc.cfg.Log.Info("redundancy: no array status was returned", "node", i+1, "err", err)
 		return true
 	}
-	for _, info := range s.Arrays {
+
+	for _, info := range status.Arrays {
 		if info.Degraded || info.Rebuild.Dir != "" {
 			return true
 		}

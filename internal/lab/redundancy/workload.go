@@ -28,23 +28,31 @@ type counterSample struct {
 }
 
 func (bc *benchCluster) sampleCounters() counterSample {
-	m := counterSample{at: time.Now(), cpu: cputime.Self(), watch: bc.lagMonitor, late: bc.lagMonitor.totalLag()}
-	for _, d := range bc.nonSpareDisks() {
-		m.disk = m.disk.Add(d.Counters())
-		m.diskBusy = append(m.diskBusy, d.BusyTime())
+	sample := counterSample{
+		at:    time.Now(),
+		cpu:   cputime.Self(),
+		watch: bc.lagMonitor,
+		late:  bc.lagMonitor.totalLag(),
 	}
-	line := func(n *slownet.Node) slownet.Counters {
+	for _, d := range bc.nonSpareDisks() {
+		sample.disk = sample.disk.Add(d.Counters())
+		sample.diskBusy = append(sample.diskBusy, d.BusyTime())
+	}
+
+	// sampleLink records the busy times of a link in the sample, and returns the link's counters.
+	sampleLink := func(n *slownet.Node) slownet.Counters {
 		out, in := n.BusyTime()
-		m.linkBusy = append(m.linkBusy, out, in)
+		sample.linkBusy = append(sample.linkBusy, out, in)
 		return n.Counters()
 	}
 	for _, n := range bc.nodes {
-		m.link = m.link.Add(line(n.link))
+		sample.link = sample.link.Add(sampleLink(n.link))
 	}
 	for _, c := range bc.clients {
-		m.client = m.client.Add(line(c.link))
+		sample.client = sample.client.Add(sampleLink(c.link))
 	}
-	return m
+
+	return sample
 }
 
 // resourceUsage is the difference between two counter samples.
@@ -60,31 +68,38 @@ type resourceUsage struct {
 }
 
 func (s counterSample) usageSince(before counterSample, cpus int) resourceUsage {
-	u := resourceUsage{
+	usage := resourceUsage{
 		seconds: s.at.Sub(before.at).Seconds(),
 		disk:    s.disk.Sub(before.disk),
 		link:    s.link.Sub(before.link),
 		client:  s.client.Sub(before.client),
 	}
-	u.busiestDisk = maxDurationIncreaseSeconds(s.diskBusy, before.diskBusy)
-	u.busiestLink = maxDurationIncreaseSeconds(s.linkBusy, before.linkBusy)
-	u.cpuSeconds = (s.cpu - before.cpu).Seconds()
-	if u.seconds > 0 {
-		u.strain = result.HostLoad{CPU: u.cpuSeconds / u.seconds / float64(cpus), Late: (s.late - before.late).Seconds() / u.seconds,
-			Stall: s.watch.longestPause(before.at).Seconds()}.WithOverloadFlag()
+	usage.busiestDisk = maxDurationIncreaseSeconds(s.diskBusy, before.diskBusy)
+	usage.busiestLink = maxDurationIncreaseSeconds(s.linkBusy, before.linkBusy)
+	usage.cpuSeconds = (s.cpu - before.cpu).Seconds()
+
+	if usage.seconds > 0 {
+		usage.strain = result.HostLoad{
+			CPU:   usage.cpuSeconds / usage.seconds / float64(cpus),
+			Late:  (s.late - before.late).Seconds() / usage.seconds,
+			Stall: s.watch.longestPause(before.at).Seconds(),
+		}.WithOverloadFlag()
 	}
-	return u
+	return usage
 }
 
-func maxDurationIncreaseSeconds(now, before []time.Duration) (s float64) {
+func maxDurationIncreaseSeconds(now, before []time.Duration) (seconds float64) {
 	for i := range now {
-		s = max(s, (now[i] - before[i]).Seconds())
+		seconds = max(seconds, (now[i] - before[i]).Seconds())
 	}
-	return s
+	return seconds
 }
 
 // fileJob processes one file of a workload and calls recordLatency for each read or write.
-type fileJob func(ctx context.Context, at *clientMachine, file int, t *workloadCounters, recordLatency func(time.Duration)) error
+type fileJob func(
+	ctx context.Context, host *clientMachine, file int, counters *workloadCounters,
+	recordLatency func(time.Duration),
+) error
 
 // steadyStateWindow is the period of a workload until the first client runs out of files.
 // Throughput is measured only over this period, in which all clients are busy.
@@ -95,83 +110,107 @@ type steadyStateWindow struct {
 	sent    int64 // bytes sent by clients
 }
 
-func (w *steadyStateWindow) finishMeasurement(l *benchCluster, before counterSample, t *workloadCounters) {
+// finishMeasurement ends the window. Only the first call has an effect.
+func (w *steadyStateWindow) finishMeasurement(
+	bc *benchCluster, before counterSample, counters *workloadCounters,
+) {
 	w.once.Do(func() {
-		now := l.sampleCounters()
+		now := bc.sampleCounters()
 		w.seconds = now.at.Sub(before.at).Seconds()
-		w.bytes = t.bytes.Load()
+		w.bytes = counters.bytes.Load()
 		w.sent = now.client.Sent - before.client.Sent
 	})
 }
 
 // runWorkload calls do for each file, spreading the files over all clients, and returns the
 // measurements. Once the optional stop channel is closed, no further file is started.
-func (bc *benchCluster) runWorkload(ctx context.Context, fileNumbers []int, stop <-chan struct{}, do fileJob) (result.Workload, *workloadCounters, error) {
+func (bc *benchCluster) runWorkload(
+	ctx context.Context, fileNumbers []int, stop <-chan struct{}, do fileJob,
+) (result.Workload, *workloadCounters, error) {
 	var (
-		t         workloadCounters
-		w         steadyStateWindow
+		counters  workloadCounters
+		window    steadyStateWindow
 		wg        sync.WaitGroup
 		mu        sync.Mutex
 		latencies []time.Duration
 		next      atomic.Int64
 	)
+
 	before := bc.sampleCounters()
-	for _, at := range bc.clients {
+	for _, host := range bc.clients {
 		wg.Go(func() {
-			var mine []time.Duration
+			var clientLatencies []time.Duration
+			recordLatency := func(d time.Duration) { clientLatencies = append(clientLatencies, d) }
 			for ctx.Err() == nil {
 				i := int(next.Add(1)) - 1
 				if i >= len(fileNumbers) || isChannelClosed(stop) {
-					w.finishMeasurement(bc, before, &t)
+					window.finishMeasurement(bc, before, &counters)
 					break
 				}
-				if err := do(ctx, at, fileNumbers[i], &t, func(d time.Duration) { mine = append(mine, d) }); err != nil {
-					t.failedFiles.Add(1)
-					bc.cfg.Log.Info("redundancy: a file failed", "scheme", bc.scheme, "file", fileNumbers[i], "err", err)
+				if err := do(ctx, host, fileNumbers[i], &counters, recordLatency); err != nil {
+					counters.failedFiles.Add(1)
+					bc.cfg.Log.Info("redundancy: a file failed",
+						"scheme", bc.scheme, "file", fileNumbers[i], "err", err)
 				}
 			}
+
 			mu.Lock()
-			latencies = append(latencies, mine...)
+			latencies = append(latencies, clientLatencies...)
 			mu.Unlock()
 		})
 	}
 	wg.Wait()
 	if ctx.Err() != nil {
-		return result.Workload{}, &t, ctx.Err()
+		return result.Workload{}, &counters, ctx.Err()
 	}
-	u := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
-	bc.peakCPU = max(bc.peakCPU, u.strain.CPU)
-	r := summarizeWorkload(&t, u, latencies)
-	if int(next.Load()) >= 2*len(bc.clients) && w.seconds > 0 {
-		done := float64(w.bytes)
+
+	usage := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
+	bc.peakCPU = max(bc.peakCPU, usage.strain.CPU)
+	load := summarizeWorkload(&counters, usage, latencies)
+
+	// Prefer the rate of the steady state, if there was one, to that of the whole workload.
+	if int(next.Load()) >= 2*len(bc.clients) && window.seconds > 0 {
+		done := float64(window.bytes)
 		// Writes are counted only at close, so estimate progress from the bytes that clients sent.
-		if u.client.Sent > r.Bytes {
-			done = float64(r.Bytes) * float64(w.sent) / float64(u.client.Sent)
+		if usage.client.Sent > load.Bytes {
+			done = float64(load.Bytes) * float64(window.sent) / float64(usage.client.Sent)
 		}
-		r.Rate = done / w.seconds
+		load.Rate = done / window.seconds
 	}
-	return r, &t, nil
+	return load, &counters, nil
 }
 
 // summarizeWorkload computes a workload's rate, per-byte costs and latency percentiles.
-func summarizeWorkload(t *workloadCounters, u resourceUsage, latencies []time.Duration) result.Workload {
-	r := result.Workload{Measured: true, Bytes: t.bytes.Load(), Seconds: u.seconds, Failed: int(t.failedFiles.Load())}
-	r.Rate, r.Strain = float64(r.Bytes)/u.seconds, u.strain
-	r.BusiestDisk, r.BusiestLink = u.busiestDisk/u.seconds, u.busiestLink/u.seconds
-	if r.Bytes > 0 {
-		n := float64(r.Bytes)
-		r.NetPerByte, r.CPUPerByte = float64(u.link.Received+u.client.Received)/n, u.cpuSeconds/n
-		r.DiskReadPerByte = float64(u.disk.BytesRead) / n
-		r.DiskWritePerByte = float64(u.disk.BytesWritten) / n
+func summarizeWorkload(
+	counters *workloadCounters, usage resourceUsage, latencies []time.Duration,
+) result.Workload {
+	load := result.Workload{
+		Measured: true,
+		Bytes:    counters.bytes.Load(),
+		Seconds:  usage.seconds,
+		Failed:   int(counters.failedFiles.Load()),
 	}
+	load.Rate = float64(load.Bytes) / usage.seconds
+	load.Strain = usage.strain
+	load.BusiestDisk = usage.busiestDisk / usage.seconds
+	load.BusiestLink = usage.busiestLink / usage.seconds
+
+	if load.Bytes > 0 {
+		n := float64(load.Bytes)
+		load.NetPerByte = float64(usage.link.Received+usage.client.Received) / n
+		load.CPUPerByte = usage.cpuSeconds / n
+		load.DiskReadPerByte = float64(usage.disk.BytesRead) / n
+		load.DiskWritePerByte = float64(usage.disk.BytesWritten) / n
+	}
+
 	slices.Sort(latencies)
 	if n := len(latencies); n > 0 {
-		r.P50 = latencies[n/2].Seconds()
-		r.P90 = latencies[n*90/100].Seconds()
-		r.P99 = latencies[n*99/100].Seconds()
-		r.Max = latencies[n-1].Seconds()
+		load.P50 = latencies[n/2].Seconds()
+		load.P90 = latencies[n*90/100].Seconds()
+		load.P99 = latencies[n*99/100].Seconds()
+		load.Max = latencies[n-1].Seconds()
 	}
-	return r
+	return load
 }
 
 func isChannelClosed(ch <-chan struct{}) bool {
@@ -199,38 +238,49 @@ type readOptions struct {
 	stop       <-chan struct{}
 }
 
-func (bc *benchCluster) readFiles(ctx context.Context, fileNumbers []int, opts readOptions) (result.Workload, result.ReadBack, error) {
-	r, t, err := bc.runWorkload(
-		ctx,
-		fileNumbers,
-		opts.stop,
-		func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
-			c := at.client
-			if opts.hedged {
-				c = at.hedged
-			}
-			return bc.readAndVerifyFile(ctx, c, i, opts.positioned, t, took)
-		},
-	)
-	s := result.ReadBack{Files: len(fileNumbers), LostFiles: int(t.lostFiles.Load()), LostBytes: t.lostBytes.Load(), WrongBytes: t.wrongBytes.Load()}
-	for _, i := range fileNumbers {
-		s.Bytes += bc.cfg.fileSize(i)
+// readFiles reads and verifies the given files from all clients. It returns the measurements, and
+// how much of the data was lost or wrong.
+func (bc *benchCluster) readFiles(
+	ctx context.Context, fileNumbers []int, opts readOptions,
+) (result.Workload, result.ReadBack, error) {
+	read := func(
+		ctx context.Context, host *clientMachine, file int, counters *workloadCounters,
+		recordLatency func(time.Duration),
+	) error {
+		reader := host.client
+		if opts.hedged {
+			reader = host.hedged
+		}
+		return bc.readAndVerifyFile(ctx, reader, file, opts.positioned, counters, recordLatency)
 	}
-	return r, s, err
+	load, counters, err := bc.runWorkload(ctx, fileNumbers, opts.stop, read)
+
+	readBack := result.ReadBack{
+		Files:      len(fileNumbers),
+		LostFiles:  int(counters.lostFiles.Load()),
+		LostBytes:  counters.lostBytes.Load(),
+		WrongBytes: counters.wrongBytes.Load(),
+	}
+	for _, i := range fileNumbers {
+		readBack.Bytes += bc.cfg.fileSize(i)
+	}
+	return load, readBack, err
 }
 
 // writeFiles writes the given files from all clients. size returns each file's length.
-func (bc *benchCluster) writeFiles(ctx context.Context, fileNumbers []int, size func(int) int64) (result.Workload, error) {
-	r, t, err := bc.runWorkload(
-		ctx,
-		fileNumbers,
-		nil,
-		func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
-			return bc.writeFile(ctx, at, i, size(i), t, took)
-		},
-	)
-	if err == nil && int(t.failedFiles.Load()) == len(fileNumbers) {
+func (bc *benchCluster) writeFiles(
+	ctx context.Context, fileNumbers []int, size func(int) int64,
+) (result.Workload, error) {
+	write := func(
+		ctx context.Context, host *clientMachine, file int, counters *workloadCounters,
+		recordLatency func(time.Duration),
+	) error {
+		return bc.writeFile(ctx, host, file, size(file), counters, recordLatency)
+	}
+
+	load, counters, err := bc.runWorkload(ctx, fileNumbers, nil, write)
+	if err == nil && int(counters.failedFiles.Load()) == len(fileNumbers) {
 		err = errors.New("redundancy: no file could be written")
 	}
-	return r, err
+	return load, err
 }

@@ -49,24 +49,27 @@ func (bc *benchCluster) writeFile(
 	counters *workloadCounters,
 	recordLatency func(time.Duration),
 ) error {
-	w, err := host.client.Create(ctx, fileName(fileNumber), client.CreateOptions{Replication: bc.replicationFactor(), Overwrite: true})
+	opts := client.CreateOptions{Replication: bc.replicationFactor(), Overwrite: true}
+	writer, err := host.client.Create(ctx, fileName(fileNumber), opts)
 	if err != nil {
 		return err
 	}
+
 	src := bc.cfg.newFileContentGenerator(fileNumber)
 	buf := make([]byte, ioSize)
 	for left := size; left > 0; {
-		p := buf[:min(left, ioSize)]
-		_, _ = src.Read(p) // the data generator never fails
+		chunk := buf[:min(left, ioSize)]
+		_, _ = src.Read(chunk) // the data generator never fails
 		begin := time.Now()
-		if _, err := w.Write(p); err != nil {
-			_ = w.Abort() // the write error takes precedence
+		if _, err := writer.Write(chunk); err != nil {
+			_ = writer.Abort() // the write error takes precedence
 			return err
 		}
 		recordLatency(time.Since(begin))
-		left -= int64(len(p))
+		left -= int64(len(chunk))
 	}
-	if err := w.Close(); err != nil {
+
+	if err := writer.Close(); err != nil {
 		return err
 	}
 	counters.bytes.Add(size)
@@ -84,33 +87,37 @@ func (bc *benchCluster) readAndVerifyFile(
 	recordLatency func(time.Duration),
 ) error {
 	size := bc.cfg.fileSize(fileNumber)
-	f, err := c.Open(ctx, fileName(fileNumber))
+	file, err := c.Open(ctx, fileName(fileNumber))
 	if err != nil {
 		if ctx.Err() == nil {
 			counters.addLostFile(size)
 		}
 		return err
 	}
-	defer f.Close()
-	if f.Size() != size {
-		counters.wrongBytes.Add(max(f.Size(), size) - min(f.Size(), size))
+	defer file.Close()
+
+	if file.Size() != size {
+		counters.wrongBytes.Add(max(file.Size(), size) - min(file.Size(), size))
 	}
+
 	src := bc.cfg.newFileContentGenerator(fileNumber)
 	got, want := make([]byte, ioSize), make([]byte, ioSize)
 	span := bc.cfg.Setup.BlockBytes // user bytes in a full block or block group
 	if bc.layout.Striped {
 		span *= int64(bc.layout.Data)
 	}
-	var failed error
+
+	var readErr error
 	var lost int64
 	for off := int64(0); off < size; {
 		n := min(size-off, ioSize, bc.cfg.Setup.BlockBytes-off%bc.cfg.Setup.BlockBytes)
 		begin := time.Now()
 		if useReadAt {
-			_, err = f.ReadAt(got[:n], off)
+			_, err = file.ReadAt(got[:n], off)
 		} else {
-			_, err = io.ReadFull(f, got[:n])
+			_, err = io.ReadFull(file, got[:n])
 		}
+
 		if err == nil || useReadAt && err == io.EOF {
 			recordLatency(time.Since(begin))
 			_, _ = src.Read(want[:n]) // the data generator never fails
@@ -121,23 +128,28 @@ func (bc *benchCluster) readAndVerifyFile(
 			off += n
 			continue
 		}
+
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		failed = err
+
+		// Count the whole block or block group as lost, and skip the rest of it, both in the file
+		// and in the expected data.
+		readErr = err
 		start := off - off%span
 		next := min(size, start+span)
 		lost += next - start
 		_, _ = io.CopyN(io.Discard, src, next-off) // the data generator never fails
 		off = next
-		if _, err := f.Seek(off, io.SeekStart); err != nil {
+		if _, err := file.Seek(off, io.SeekStart); err != nil {
 			return err
 		}
 	}
+
 	if lost > 0 {
 		counters.addLostFile(lost)
 	}
-	return failed
+	return readErr
 }
 
 func (c *workloadCounters) addLostFile(lostBytes int64) {
