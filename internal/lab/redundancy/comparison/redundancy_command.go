@@ -213,13 +213,8 @@ func runComparison(ctx context.Context, e *cli.Env, cfg *redundancy.Config, opts
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(cfg.Dir)) }()
 
-	level := slog.LevelError
 	if opts.verbose {
-		level = slog.LevelInfo
-	}
-	cfg.Log = slog.New(slog.NewTextHandler(e.Stderr, &slog.HandlerOptions{Level: level}))
-	if !opts.verbose {
-		cfg.Log = nil
+		cfg.Log = slog.New(slog.NewTextHandler(e.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	}
 
 	bar := newProgressBar(e.Stderr)
