@@ -127,31 +127,37 @@ func (a *Array) emitEvent(e Event) {
 // Callers should still sync, because a crash skips Close.
 func (a *Array) Close() error {
 	a.rebuild.stop()
+
 	a.mu.Lock()
 	if a.closed {
 		a.mu.Unlock()
 		return nil
 	}
+
 	// Files that were closed without a sync still have changes in memory.
-	var open []*inode
-	for n := range a.unsynced {
-		n.refs++
-		open = append(open, n)
+	var unsynced []*inode
+	for file := range a.unsynced {
+		file.refs++
+		unsynced = append(unsynced, file)
 	}
 	a.mu.Unlock()
+
 	var errs []error
-	for _, n := range open {
-		errs = append(errs, a.syncFile(n, n.state))
-		errs = append(errs, a.dropFileReference(n, n.state))
+	for _, file := range unsynced {
+		errs = append(errs, a.syncFile(file, file.state))
+		errs = append(errs, a.dropFileReference(file, file.state))
 	}
+
 	a.logMu.Lock()
 	a.closing = true
 	a.logMu.Unlock()
 	errs = append(errs, a.flushMetadataLog())
 	a.outdateCopiesOfDisks()
+
 	a.mu.Lock()
 	a.closed = true
 	a.mu.Unlock()
+
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
 	a.closeMemberDisks()
@@ -159,45 +165,57 @@ func (a *Array) Close() error {
 }
 
 func (a *Array) closeMemberDisks() {
-	for _, m := range a.memberDisks() {
-		m.close()
+	for _, disk := range a.memberDisks() {
+		disk.close()
 	}
 }
 
 // Status returns the current state of the array and its disks. It does not wait for a blocked disk.
 func (a *Array) Status() dfs.ArrayStatus {
-	u, usageErr := a.usage.Get(a.diskUsage) // first, because it may fail disks
-	st := dfs.ArrayStatus{ID: a.id.String(), Unit: a.geo.Unit, Lost: a.checkAtMostOneDiskLost() != nil,
-		Repaired: a.repaired.Load(), Rebuild: a.rebuild.progress()}
-	for _, m := range a.memberDisks() {
-		x := dfs.ArrayMember{Place: m.diskIndex, Dir: m.dir, State: State(m.state.Load()).String(),
-			BadUnits: m.badUnits.countUnits()}
-		if err := m.failureCause(); err != nil {
-			x.Err = err.Error()
+	usage, usageErr := a.usage.Get(a.diskUsage) // first, because it may fail disks
+	status := dfs.ArrayStatus{
+		ID:       a.id.String(),
+		Unit:     a.geo.Unit,
+		Lost:     a.checkAtMostOneDiskLost() != nil,
+		Repaired: a.repaired.Load(),
+		Rebuild:  a.rebuild.progress(),
+	}
+
+	for _, disk := range a.memberDisks() {
+		member := dfs.ArrayMember{
+			Place:    disk.diskIndex,
+			Dir:      disk.dir,
+			State:    State(disk.state.Load()).String(),
+			BadUnits: disk.badUnits.countUnits(),
 		}
-		st.Members = append(st.Members, x)
-		st.Degraded = st.Degraded || !m.hasState(Active)
+		if err := disk.failureCause(); err != nil {
+			member.Err = err.Error()
+		}
+		status.Members = append(status.Members, member)
+		status.Degraded = status.Degraded || !disk.hasState(Active)
 	}
-	st.Events = a.events.Load()
+
+	status.Events = a.events.Load()
 	if usageErr == nil {
-		st.Capacity, st.Free = u.Capacity, u.Free
+		status.Capacity, status.Free = usage.Capacity, usage.Free
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	st.Files = len(a.tree.files)
-	for _, s := range a.spares {
-		st.Spares = append(st.Spares, s.Dir)
+	status.Files = len(a.tree.files)
+	for _, spare := range a.spares {
+		status.Spares = append(status.Spares, spare.Dir)
 	}
-	st.CorruptStripes = a.countCorruptStripesLocked()
-	st.MissingSpares = a.listMissingSpares(&st)
-	return st
+	status.CorruptStripes = a.countCorruptStripesLocked()
+	status.MissingSpares = a.listMissingSpares(&status)
+	return status
 }
 
 // ListChangedPaths returns the directories of the disks that have failed with vfs.ErrPathChanged.
 func (a *Array) ListChangedPaths() (dirs []string) {
-	for _, m := range a.memberDisks() {
-		if errors.Is(m.failureCause(), vfs.ErrPathChanged) {
-			dirs = append(dirs, m.dir)
+	for _, disk := range a.memberDisks() {
+		if errors.Is(disk.failureCause(), vfs.ErrPathChanged) {
+			dirs = append(dirs, disk.dir)
 		}
 	}
 	return dirs
@@ -205,11 +223,14 @@ func (a *Array) ListChangedPaths() (dirs []string) {
 
 // listMissingSpares returns, for each configured spare that is used up or unusable, a configured
 // directory that is out of service.
-func (a *Array) listMissingSpares(st *dfs.ArrayStatus) (dirs []string) {
-	for _, c := range slices.Concat(a.cfg.Spares, a.cfg.Members) {
-		isMember := slices.ContainsFunc(st.Members, func(m dfs.ArrayMember) bool { return m.Dir == c.Dir })
-		if !isMember && !slices.Contains(st.Spares, c.Dir) && len(st.Spares)+len(dirs) < len(a.cfg.Spares) {
-			dirs = append(dirs, c.Dir)
+func (a *Array) listMissingSpares(status *dfs.ArrayStatus) (dirs []string) {
+	for _, configured := range slices.Concat(a.cfg.Spares, a.cfg.Members) {
+		isMember := slices.ContainsFunc(status.Members, func(member dfs.ArrayMember) bool {
+			return member.Dir == configured.Dir
+		})
+		isInService := isMember || slices.Contains(status.Spares, configured.Dir)
+		if !isInService && len(status.Spares)+len(dirs) < len(a.cfg.Spares) {
+			dirs = append(dirs, configured.Dir)
 		}
 	}
 	return dirs
@@ -220,30 +241,32 @@ func (a *Array) listMissingSpares(st *dfs.ArrayStatus) (dirs []string) {
 // paths, because every heartbeat and every new replica asks for the usage.
 func (a *Array) diskUsage() (vfs.Usage, error) {
 	a.failDisksWithChangedPaths()
-	u := vfs.Usage{Capacity: math.MaxInt64, Free: math.MaxInt64}
-	for _, m := range a.memberDisks() {
-		if !m.isWritable() {
+
+	smallest := vfs.Usage{Capacity: math.MaxInt64, Free: math.MaxInt64}
+	for _, disk := range a.memberDisks() {
+		if !disk.isWritable() {
 			continue
 		}
-		x, err := m.fs.Usage(m.dir)
+		usage, err := disk.fs.Usage(disk.dir)
 		if err != nil {
-			if err := a.markDiskFailed(m, err); err != nil {
+			if err := a.markDiskFailed(disk, err); err != nil {
 				return vfs.Usage{}, err
 			}
 			continue
 		}
-		u.Capacity, u.Free = min(u.Capacity, x.Capacity), min(u.Free, x.Free)
+		smallest.Capacity = min(smallest.Capacity, usage.Capacity)
+		smallest.Free = min(smallest.Free, usage.Free)
 	}
-	if u.Capacity == math.MaxInt64 {
+	if smallest.Capacity == math.MaxInt64 {
 		return vfs.Usage{}, a.checkAtMostOneDiskLost()
 	}
 
-	a.fitLogBudgetToDisks(u.Capacity)
-	reserve := min(u.Capacity/64, 64<<20)
-	data := func(bytes int64) int64 {
+	a.fitLogBudgetToDisks(smallest.Capacity)
+	reserve := min(smallest.Capacity/64, 64<<20)
+	toDataBytes := func(bytes int64) int64 {
 		return max(0, bytes-reserve) / stripeUnitSizeWithHeader(a.geo.Unit) * a.geo.StripeBytes()
 	}
-	return vfs.Usage{Capacity: data(u.Capacity), Free: data(u.Free)}, nil
+	return vfs.Usage{Capacity: toDataBytes(smallest.Capacity), Free: toDataBytes(smallest.Free)}, nil
 }
 
 // Replace swaps the member disk oldDir for newDir, which must be empty, not exist, or hold the failed

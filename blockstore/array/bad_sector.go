@@ -35,6 +35,7 @@ func writeOverBadSectors(f vfs.File, p []byte, off int64) error {
 	if err == nil || isOutOfResources(err) {
 		return err
 	}
+
 	sectors := findBadEdgeSectors(f, off, len(p))
 	if len(sectors) == 0 {
 		return err
@@ -52,25 +53,27 @@ func writeOverBadSectors(f vfs.File, p []byte, off int64) error {
 // inferCorruptSuperblocks identifies, at startup, the active disks whose superblocks are corrupt.
 // Such a disk must be at its recorded path, and its log must prove that it has missed nothing.
 func (a *Array) inferCorruptSuperblocks(best *superblock, dirInfos []*dirInfo) {
-	hasMoved := func(x *dirInfo) bool {
-		t := best.findDisk(x.diskID())
-		return t != nil && t.dir != x.Dir
+	hasMoved := func(dir *dirInfo) bool {
+		entry := best.findDisk(dir.diskID())
+		return entry != nil && entry.dir != dir.Dir
 	}
 	if slices.ContainsFunc(dirInfos, hasMoved) {
 		return // then a path identifies no disk
 	}
 
-	source := dirInfos[slices.IndexFunc(dirInfos, func(x *dirInfo) bool { return x.super == best })]
-	for _, x := range dirInfos {
-		i := slices.IndexFunc(best.table, func(t diskEntry) bool { return t.dir == x.Dir && t.state == Active })
-		if !x.hasCorruptSuperblock || i < 0 || !a.haveSameLogEnd(x, source) {
+	source := dirInfos[slices.IndexFunc(dirInfos, func(dir *dirInfo) bool { return dir.super == best })]
+	for _, dir := range dirInfos {
+		i := slices.IndexFunc(best.table, func(entry diskEntry) bool {
+			return entry.dir == dir.Dir && entry.state == Active
+		})
+		if !dir.hasCorruptSuperblock || i < 0 || !a.haveSameLogEnd(dir, source) {
 			continue
 		}
-		a.emitEvent(Event{Kind: MetadataCorrupt, Dir: x.Dir, Err: x.err})
+		a.emitEvent(Event{Kind: MetadataCorrupt, Dir: dir.Dir, Err: dir.err})
 
 		inferred := *best
 		inferred.self, inferred.diskIndex = best.table[i].id, i
-		x.super, x.err = &inferred, nil
+		dir.super, dir.err = &inferred, nil
 		a.superblocksStale.Store(true)
 	}
 }

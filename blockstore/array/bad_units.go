@@ -66,9 +66,9 @@ func (c *badUnitCounter) countUnits() int64 {
 // recordBadUnit counts the unit, if any, that a read of a stripe has reconstructed. No write may
 // have overlapped the read, so a prefetched stripe counts only when it is used.
 func (a *Array) recordBadUnit(id stripeID, result *stripeReadResult) {
-	m := result.faultyDisk
+	disk := result.faultyDisk
 	result.faultyDisk = nil
-	if m != nil && m.hasState(Active) && m.badUnits.addUnit(id) {
-		a.emitEvent(Event{Kind: UnitCorrupt, Dir: m.dir})
+	if disk != nil && disk.hasState(Active) && disk.badUnits.addUnit(id) {
+		a.emitEvent(Event{Kind: UnitCorrupt, Dir: disk.dir})
 	}
 }

@@ -111,6 +111,7 @@ func (c Config) Validate() error {
 	addError := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("array: "+format, args...))
 	}
+
 	if n := len(c.Members); n < MinMembers || n > MaxMembers {
 		addError("%d disks: RAID-5 needs %d to %d", n, MinMembers, MaxMembers)
 	}
@@ -126,24 +127,25 @@ func (c Config) Validate() error {
 	if c.LogBudget < 0 {
 		addError("invalid LogBudget of %d bytes", c.LogBudget)
 	}
+
 	all := append(append([]Member(nil), c.Members...), c.Spares...)
-	for i, m := range all {
-		if m.Dir == "" {
+	for i, member := range all {
+		if member.Dir == "" {
 			addError("a disk has no directory")
 			continue
 		}
-		if c.memberDiskFileSystem(m) == nil {
-			addError("no file system for %s", m.Dir)
+		if c.memberDiskFileSystem(member) == nil {
+			addError("no file system for %s", member.Dir)
 		}
 		for _, other := range all[:i] {
-			if other.Dir == "" || c.memberDiskFileSystem(m) != c.memberDiskFileSystem(other) {
+			if other.Dir == "" || c.memberDiskFileSystem(member) != c.memberDiskFileSystem(other) {
 				continue
 			}
-			switch classifyDirOverlap(other.Dir, m.Dir) {
+			switch classifyDirOverlap(other.Dir, member.Dir) {
 			case dirsEqual:
-				addError("%s is listed twice", m.Dir)
+				addError("%s is listed twice", member.Dir)
 			case dirsNested:
-				addError("one of %s and %s is inside the other", other.Dir, m.Dir)
+				addError("one of %s and %s is inside the other", other.Dir, member.Dir)
 			}
 		}
 	}

@@ -130,19 +130,26 @@ func (r *logRecord) addToSlots(n int64) {
 }
 
 // decodeRecord decodes the record at the start of b, and returns the rest of b.
-func decodeRecord(b []byte) (r logRecord, rest []byte, err error) {
+func decodeRecord(b []byte) (record logRecord, rest []byte, err error) {
 	elements, rest, err := splitArray(b)
-	if err != nil || len(elements) == 0 || decodeElements(elements[:1], &r.kind) != nil ||
-		decodeElements(elements, r.fields()...) != nil {
-		return r, nil, errDecode
+	if err != nil || len(elements) == 0 {
+		return record, nil, errDecode
 	}
+
+	// The kind comes first, and determines the other fields.
+	if decodeElements(elements[:1], &record.kind) != nil ||
+		decodeElements(elements, record.fields()...) != nil {
+		return record, nil, errDecode
+	}
+
 	isInvalid := func(n int64) bool { return n < 0 || n > 1<<62 }
-	hasInvalidMoves := len(r.moves)%2 != 0 || slices.ContainsFunc(r.moves, isInvalid)
-	if isInvalid(r.size) || isInvalid(r.time) || isInvalid(r.offset) || hasInvalidMoves {
-		return r, nil, errDecode
+	hasInvalidMoves := len(record.moves)%2 != 0 || slices.ContainsFunc(record.moves, isInvalid)
+	if isInvalid(record.size) || isInvalid(record.time) || isInvalid(record.offset) || hasInvalidMoves {
+		return record, nil, errDecode
 	}
-	r.addToSlots(homeSlot)
-	return r, rest, nil
+
+	record.addToSlots(homeSlot)
+	return record, rest, nil
 }
 
 // applyRecord applies a log record atomically. It returns the file that was unlinked, if any.
@@ -178,17 +185,17 @@ func splitPath(name string) []string {
 }
 
 func (t *dirTree) lookup(name string) (*dirent, error) {
-	at := t.root
+	entry := t.root
 	for _, part := range splitPath(name) {
-		if !at.isDir() {
+		if !entry.isDir() {
 			return nil, syscall.ENOTDIR
 		}
-		at = at.children[part]
-		if at == nil {
+		entry = entry.children[part]
+		if entry == nil {
 			return nil, fs.ErrNotExist
 		}
 	}
-	return at, nil
+	return entry, nil
 }
 
 // lookupParent returns the parent directory and the last component of name.
@@ -197,6 +204,7 @@ func (t *dirTree) lookupParent(name string) (*dirent, string, error) {
 	if len(parts) == 0 {
 		return nil, "", syscall.EBUSY
 	}
+
 	dir, err := t.lookup(strings.Join(parts[:len(parts)-1], "/"))
 	if err != nil {
 		return nil, "", err
@@ -235,11 +243,12 @@ func (t *dirTree) applyCreate(r *logRecord) error {
 	if dir.children[name] != nil || t.files[r.id] != nil || r.id == 0 {
 		return fs.ErrExist
 	}
-	n := &inode{id: r.id, links: 1}
-	n.mod.Store(r.time)
-	t.files[r.id] = n
+
+	file := &inode{id: r.id, links: 1}
+	file.mod.Store(r.time)
+	t.files[r.id] = file
 	t.nextID = max(t.nextID, r.id+1)
-	dir.setChild(name, &dirent{file: n}, r.time)
+	dir.setChild(name, &dirent{file: file}, r.time)
 	return nil
 }
 
@@ -248,74 +257,79 @@ func (t *dirTree) applyRemove(r *logRecord) (*inode, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := dir.children[name]
+
+	entry := dir.children[name]
 	switch {
-	case e == nil:
+	case entry == nil:
 		return nil, fs.ErrNotExist
-	case e.isDir() && len(e.children) > 0:
+	case entry.isDir() && len(entry.children) > 0:
 		return nil, syscall.ENOTEMPTY
 	}
+
 	delete(dir.children, name)
 	dir.mod = r.time
-	return t.unlink(e), nil
+	return t.unlink(entry), nil
 }
 
 // unlink drops one link to a file and removes the file from the tree if it was the last.
-func (t *dirTree) unlink(e *dirent) *inode {
-	if e.isDir() {
+func (t *dirTree) unlink(entry *dirent) *inode {
+	if entry.isDir() {
 		return nil
 	}
-	e.file.links--
-	if e.file.links == 0 {
-		delete(t.files, e.file.id)
-		t.forgetLoggedTail(e.file)
+	entry.file.links--
+	if entry.file.links == 0 {
+		delete(t.files, entry.file.id)
+		t.forgetLoggedTail(entry.file)
 	}
-	return e.file
+	return entry.file
 }
 
 // applyRename applies a rename, with the errors of rename(2). It returns the overwritten file, if
 // any, whose stripe units may be deleted only once the rename is durable.
 func (t *dirTree) applyRename(r *logRecord) (unlinked *inode, err error) {
-	from, name, err := t.lookupParent(r.path)
+	fromDir, fromName, err := t.lookupParent(r.path)
 	if err != nil {
 		return nil, err
 	}
-	to, toName, err := t.lookupParent(r.to)
+	toDir, toName, err := t.lookupParent(r.to)
 	if err != nil {
 		return nil, err
 	}
-	e, target := from.children[name], to.children[toName]
+
+	source, target := fromDir.children[fromName], toDir.children[toName]
 	switch {
-	case e == nil:
+	case source == nil:
 		return nil, fs.ErrNotExist
-	case e == target || (target != nil && !e.isDir() && e.file == target.file):
+	case source == target || (target != nil && !source.isDir() && source.file == target.file):
 		return nil, nil
-	case target != nil && target.isDir() && !e.isDir():
+	case target != nil && target.isDir() && !source.isDir():
 		return nil, syscall.EISDIR
-	case target != nil && !target.isDir() && e.isDir():
+	case target != nil && !target.isDir() && source.isDir():
 		return nil, syscall.ENOTDIR
 	case target != nil && target.isDir() && len(target.children) > 0:
 		return nil, syscall.ENOTEMPTY
-	case e.isDir() && strings.HasPrefix(path.Clean("/"+r.to)+"/", path.Clean("/"+r.path)+"/"):
+	case source.isDir() && strings.HasPrefix(path.Clean("/"+r.to)+"/", path.Clean("/"+r.path)+"/"):
 		return nil, syscall.EINVAL
 	}
+
 	if target != nil {
 		unlinked = t.unlink(target)
 	}
-	delete(from.children, name)
-	from.mod = r.time
-	to.setChild(toName, e, r.time)
+	delete(fromDir.children, fromName)
+	fromDir.mod = r.time
+	toDir.setChild(toName, source, r.time)
 	return unlinked, nil
 }
 
 func (t *dirTree) applyLink(r *logRecord) error {
-	e, err := t.lookup(r.path)
+	source, err := t.lookup(r.path)
 	if err != nil {
 		return err
 	}
-	if e.isDir() {
+	if source.isDir() {
 		return syscall.EPERM
 	}
+
 	dir, name, err := t.lookupParent(r.to)
 	if err != nil {
 		return err
@@ -323,26 +337,29 @@ func (t *dirTree) applyLink(r *logRecord) error {
 	if dir.children[name] != nil {
 		return fs.ErrExist
 	}
-	e.file.links++
-	dir.setChild(name, &dirent{file: e.file}, r.time)
+
+	source.file.links++
+	dir.setChild(name, &dirent{file: source.file}, r.time)
 	return nil
 }
 
 // applyFileSyncRecord records a file's durable size and stripe locations. It ignores a file that is
 // no longer in the tree, because a file can be deleted while its last sync is still running.
 func (t *dirTree) applyFileSyncRecord(r *logRecord) error {
-	n := t.files[r.id]
-	if n == nil {
+	file := t.files[r.id]
+	if file == nil {
 		return nil
 	}
-	n.loggedSize = r.size
-	t.setLoggedTail(n, "")
+
+	file.loggedSize = r.size
+	t.setLoggedTail(file, "")
 	if len(r.moves) > 0 {
-		n.slotMap = applyStripeRelocations(n.slotMap, r.moves)
+		file.slotMap = applyStripeRelocations(file.slotMap, r.moves)
 	}
-	n.mod.Store(r.time)
-	if n.state == nil {
-		n.size.Store(r.size)
+
+	file.mod.Store(r.time)
+	if file.state == nil {
+		file.size.Store(r.size)
 	}
 	return nil
 }
@@ -351,51 +368,69 @@ func (t *dirTree) applyFileSyncRecord(r *logRecord) error {
 // number, new slot. A slot is a position in the file's copy-on-write area. Copying the map is
 // cheap, because most stripes are never rewritten.
 func applyStripeRelocations(slotMap map[int64]int64, moves []int64) map[int64]int64 {
-	next := maps.Clone(slotMap)
-	if next == nil {
-		next = map[int64]int64{}
+	updated := maps.Clone(slotMap)
+	if updated == nil {
+		updated = map[int64]int64{}
 	}
+
 	for i := 0; i < len(moves); i += 2 {
 		if moves[i+1] == homeSlot {
-			delete(next, moves[i])
+			delete(updated, moves[i])
 		} else {
-			next[moves[i]] = moves[i+1]
+			updated[moves[i]] = moves[i+1]
 		}
 	}
-	if len(next) == 0 {
+
+	if len(updated) == 0 {
 		return nil
 	}
-	return next
+	return updated
 }
 
 // emitCheckpointRecords emits the log records that re-create the whole directory tree. Directories
 // precede their contents and a file's creation precedes its links, so the records can be applied in
 // order.
 func (t *dirTree) emitCheckpointRecords(emit func(*logRecord)) {
-	first := map[uint64]string{} // first path seen for each file ID; later paths become hard links
-	t.walk(t.root, "", func(name string, e *dirent) {
-		switch n := e.file; {
-		case n == nil:
-			emit(&logRecord{kind: recMkdir, path: name, time: e.mod})
-		case first[n.id] != "":
-			emit(&logRecord{kind: recLink, path: first[n.id], to: name, time: n.mod.Load()})
+	// The first path of each file creates it, and later paths become hard links.
+	firstPaths := map[uint64]string{}
+	t.walk(t.root, "", func(name string, entry *dirent) {
+		switch file := entry.file; {
+		case file == nil:
+			emit(&logRecord{kind: recMkdir, path: name, time: entry.mod})
+		case firstPaths[file.id] != "":
+			emit(&logRecord{kind: recLink, path: firstPaths[file.id], to: name, time: file.mod.Load()})
 		default:
-			if n.links > 1 {
-				first[n.id] = name
+			if file.links > 1 {
+				firstPaths[file.id] = name
 			}
-			emit(&logRecord{kind: recCreate, path: name, id: n.id, time: n.mod.Load()})
-			if n.loggedSize > 0 || len(n.slotMap) > 0 {
-				r := &logRecord{kind: recFileSync, id: n.id, size: n.loggedSize, time: n.mod.Load()}
-				for _, s := range slices.Sorted(maps.Keys(n.slotMap)) {
-					r.moves = append(r.moves, s, n.slotMap[s])
+			emit(&logRecord{kind: recCreate, path: name, id: file.id, time: file.mod.Load()})
+
+			if file.loggedSize > 0 || len(file.slotMap) > 0 {
+				record := &logRecord{
+					kind: recFileSync,
+					id:   file.id,
+					size: file.loggedSize,
+					time: file.mod.Load(),
 				}
-				emit(r)
+				for _, stripe := range slices.Sorted(maps.Keys(file.slotMap)) {
+					record.moves = append(record.moves, stripe, file.slotMap[stripe])
+				}
+				emit(record)
 			}
-			if n.loggedTail != "" {
-				emit(&logRecord{kind: recTail, id: n.id, size: n.loggedSize, time: n.mod.Load(), offset: n.loggedSize, data: []byte(n.loggedTail)})
+
+			if file.loggedTail != "" {
+				emit(&logRecord{
+					kind:   recTail,
+					id:     file.id,
+					size:   file.loggedSize,
+					time:   file.mod.Load(),
+					offset: file.loggedSize,
+					data:   []byte(file.loggedTail),
+				})
 			}
 		}
 	})
+
 	emit(&logRecord{kind: recNextID, id: t.nextID})
 }
 

@@ -22,7 +22,7 @@
 //
 // The layout, invariants and recovery rules are in docs/contributing/formats/array.md.
 //
-// The lock order is in docs/concepts/architecture.md. Disk I/O is done under fileState.io (one per open
-// file), under Array.logMu (logs and superblocks), and by readers under a read lock of
+// The lock order is in docs/concepts/architecture.md. Disk I/O is done under fileState.io (one per
+// open file), under Array.logMu (logs and superblocks), and by readers under a read lock of
 // fileState.mu. A method whose name ends in Locked requires the lock named in its comment.
 package array

@@ -77,24 +77,24 @@ func (a *Array) drainTails() error {
 func (a *Array) drainFiles(ids []uint64) error {
 	var idle []heldFile
 	for _, id := range ids {
-		n, state := a.acquireFileReference(id)
-		if n == nil {
+		file, state := a.acquireFileReference(id)
+		if file == nil {
 			continue
 		}
-		defer func() { _ = a.dropFileReference(n, state) }() // an error is for the file's writer
+		defer func() { _ = a.dropFileReference(file, state) }() // an error is for the file's writer
 		if a.tryLockIdleFile(state) {
-			idle = append(idle, heldFile{n, state})
+			idle = append(idle, heldFile{file, state})
 		}
 	}
 
 	// The locks are held until the commits are queued. Otherwise a commit could include a later
 	// write, such as a checksum whose data is not durable yet.
 	err := a.commitTailsToStripesLocked(idle)
-	for _, f := range idle {
-		if f.state.changed {
-			a.revertFailedDrainLocked(f.n, f.state)
+	for _, held := range idle {
+		if held.state.changed {
+			a.revertFailedDrainLocked(held.inode, held.state)
 		}
-		f.state.io.Unlock()
+		held.state.io.Unlock()
 	}
 	return cmp.Or(err, a.flushMetadataLog())
 }
@@ -119,27 +119,27 @@ func (a *Array) tryLockIdleFile(state *fileState) bool {
 // fileState.io of each.
 func (a *Array) commitTailsToStripesLocked(files []heldFile) error {
 	var written []heldFile
-	for _, f := range files {
-		f.state.changed = true
-		err := a.spillTailLocked(f.n, f.state)
+	for _, held := range files {
+		held.state.changed = true
+		err := a.spillTailLocked(held.inode, held.state)
 		if err == nil {
-			err = a.flushAllBufferedStripesLocked(f.n, f.state)
+			err = a.flushAllBufferedStripesLocked(held.inode, held.state)
 		}
 
 		switch {
 		case isOutOfResources(err):
 			return err
 		case err == nil: // a corrupt last stripe must not keep the other files in the log
-			a.freeStripeGroupsLocked(f.state)
-			written = append(written, f)
+			a.freeStripeGroupsLocked(held.state)
+			written = append(written, held)
 		}
 	}
 
 	if err := a.syncStripeUnitsLocked(written...); err != nil {
 		return err
 	}
-	for _, f := range written {
-		if err := a.queueStripeCommitLocked(f.n, f.state); err != nil {
+	for _, held := range written {
+		if err := a.queueStripeCommitLocked(held.inode, held.state); err != nil {
 			return err
 		}
 	}
@@ -149,15 +149,15 @@ func (a *Array) commitTailsToStripesLocked(files []heldFile) error {
 // revertFailedDrainLocked returns a file to its logged state, so that its users never see the errors
 // of a drain. No failed sync is retried, because the next attempt writes the stripes again. The
 // caller must hold fileState.io.
-func (a *Array) revertFailedDrainLocked(n *inode, state *fileState) {
+func (a *Array) revertFailedDrainLocked(file *inode, state *fileState) {
 	state.clearWriteErrorLocked()
 	state.needTrim = true
 
 	state.mu.Lock()
 	defer state.mu.Unlock()
-	for _, g := range state.groups {
-		a.freeStripeGroup(g)
+	for _, group := range state.groups {
+		a.freeStripeGroup(group)
 	}
 	state.groups = nil
-	state.resetToLoggedLocked(n)
+	state.resetToLoggedLocked(file)
 }

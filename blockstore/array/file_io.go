@@ -13,7 +13,7 @@ func (h *fileHandle) Close() error {
 		return wrapPathError("close", h.name, fs.ErrClosed)
 	}
 	h.ahead.stop(h)
-	return wrapPathError("close", h.name, h.a.dropFileReference(h.n, h.w))
+	return wrapPathError("close", h.name, h.a.dropFileReference(h.inode, h.state))
 }
 
 func (h *fileHandle) checkOpenForAccess(write bool) error {
@@ -31,7 +31,7 @@ func (h *fileHandle) Size() (int64, error) {
 	if err := h.checkOpenForAccess(false); err != nil {
 		return 0, wrapPathError("size", h.name, err)
 	}
-	return h.n.size.Load(), nil
+	return h.inode.size.Load(), nil
 }
 
 // Sync makes the file's bytes and size durable.
@@ -39,7 +39,7 @@ func (h *fileHandle) Sync() error {
 	if err := h.checkOpenForAccess(false); err != nil {
 		return wrapPathError("sync", h.name, err)
 	}
-	return wrapPathError("sync", h.name, h.a.syncFile(h.n, h.w))
+	return wrapPathError("sync", h.name, h.a.syncFile(h.inode, h.state))
 }
 
 // Barrier implements vfs.Barrier. It leaves the file's commit to the next batch of the metadata log.
@@ -47,7 +47,7 @@ func (h *fileHandle) Barrier() error {
 	if err := h.checkOpenForAccess(false); err != nil {
 		return wrapPathError("sync", h.name, err)
 	}
-	return wrapPathError("sync", h.name, h.a.queueCommit(h.n, h.w))
+	return wrapPathError("sync", h.name, h.a.queueCommit(h.inode, h.state))
 }
 
 // WriteAt implements io.WriterAt.
@@ -59,9 +59,10 @@ func (h *fileHandle) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil || len(p) == 0 {
 		return 0, wrapPathError("write", h.name, err)
 	}
-	h.w.io.Lock()
-	defer h.w.io.Unlock()
-	n, err := h.a.writeFileRangeLocked(h.n, h.w, p, off)
+
+	h.state.io.Lock()
+	defer h.state.io.Unlock()
+	n, err := h.a.writeFileRangeLocked(h.inode, h.state, p, off)
 	return n, wrapPathError("write", h.name, err)
 }
 
@@ -70,16 +71,18 @@ var zeroes [256 << 10]byte
 
 // writeFileRangeLocked writes p into the file's stripe buffers, zero-filling any gap before off.
 // Full buffers are flushed to disk immediately. The caller must hold fileState.io.
-func (a *Array) writeFileRangeLocked(n *inode, state *fileState, p []byte, off int64) (int, error) {
-	if err := a.resumeWritesLocked(n, state); err != nil {
+func (a *Array) writeFileRangeLocked(file *inode, state *fileState, p []byte, off int64) (int, error) {
+	if err := a.resumeWritesLocked(file, state); err != nil {
 		return 0, err
 	}
-	for size := n.size.Load(); size < off; size = n.size.Load() {
-		if _, err := a.writeWithoutGapLocked(n, state, zeroes[:min(off-size, int64(len(zeroes)))], size); err != nil {
+
+	for size := file.size.Load(); size < off; size = file.size.Load() {
+		gap := zeroes[:min(off-size, int64(len(zeroes)))]
+		if _, err := a.writeWithoutGapLocked(file, state, gap, size); err != nil {
 			return 0, err
 		}
 	}
-	return a.writeWithoutGapLocked(n, state, p, off)
+	return a.writeWithoutGapLocked(file, state, p, off)
 }
 
 // checkWritableLocked returns an error if the file can no longer be written. The caller must hold
@@ -88,6 +91,7 @@ func (a *Array) checkWritableLocked(state *fileState) error {
 	if state.err != nil {
 		return state.err
 	}
+
 	state.writeErrMu.Lock()
 	defer state.writeErrMu.Unlock()
 	if state.writeErr != nil {
@@ -100,7 +104,7 @@ func (a *Array) checkWritableLocked(state *fileState) error {
 // resumeWritesLocked prepares a file for a change: it completes a queued commit, and retries the
 // writes that failed because a disk was full. It returns an error if the file is still not writable.
 // The caller must hold fileState.io.
-func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
+func (a *Array) resumeWritesLocked(file *inode, state *fileState) error {
 	if err := a.completeCommitLocked(state); err != nil {
 		return err
 	}
@@ -114,7 +118,7 @@ func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
 	}
 
 	state.clearWriteErrorLocked()
-	return a.flushAllBufferedStripesLocked(n, state)
+	return a.flushAllBufferedStripesLocked(file, state)
 }
 
 // clearWriteErrorLocked waits for the file's background writes, and forgets any error. The caller
@@ -129,47 +133,49 @@ func (s *fileState) clearWriteErrorLocked() {
 
 // writeWithoutGapLocked writes p at an offset that is not past the end of the file. The caller must
 // hold fileState.io.
-func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off int64) (done int, err error) {
-	n.advanceModTime()
+func (a *Array) writeWithoutGapLocked(
+	file *inode, state *fileState, p []byte, off int64,
+) (done int, err error) {
+	file.advanceModTime()
 	state.changed = true
 
-	if a.fitsInTailLocked(n, state, off, off+int64(len(p))) {
-		a.writeToTailLocked(n, state, p, off)
+	if a.fitsInTailLocked(file, state, off, off+int64(len(p))) {
+		a.writeToTailLocked(file, state, p, off)
 		return len(p), nil
 	}
-	if err := a.spillTailLocked(n, state); err != nil {
+	if err := a.spillTailLocked(file, state); err != nil {
 		return 0, err
 	}
-	return a.writeToStripesLocked(n, state, p, off)
+	return a.writeToStripesLocked(file, state, p, off)
 }
 
 // writeToStripesLocked copies p into the stripe buffers, at an offset that is not past the end of
 // the striped part. The caller must hold fileState.io.
-func (a *Array) writeToStripesLocked(n *inode, state *fileState, p []byte, off int64) (done int, err error) {
+func (a *Array) writeToStripesLocked(file *inode, state *fileState, p []byte, off int64) (done int, err error) {
 	state.stripesChanged = true
 
-	sb := a.geo.StripeBytes()
+	stripeSize := a.geo.StripeBytes()
 	for len(p) > 0 {
-		stripe, in := off/sb, off%sb
-		length := min(int64(len(p)), sb-in)
-		g, err := a.prepareStripeForWriteLocked(n, state, stripe, in, length)
+		stripe, offInStripe := off/stripeSize, off%stripeSize
+		length := min(int64(len(p)), stripeSize-offInStripe)
+		group, err := a.prepareStripeForWriteLocked(file, state, stripe, offInStripe, length)
 		if err != nil {
 			return done, err
 		}
 
-		r := int(stripe - g.first)
+		row := int(stripe - group.first)
 		state.mu.Lock()
 		state.version++
-		a.copyIntoStripe(g, n.id, r, in, p[:length])
-		g.fill[r] = max(g.fill[r], in+length)
-		g.dirty[r] = true
+		a.copyIntoStripe(group, file.id, row, offInStripe, p[:length])
+		group.fill[row] = max(group.fill[row], offInStripe+length)
+		group.dirty[row] = true
 		state.stripedSize = max(state.stripedSize, off+length)
-		n.size.Store(max(n.size.Load(), off+length))
+		file.size.Store(max(file.size.Load(), off+length))
 		state.mu.Unlock()
 
 		// This stripe buffer is full, so start writing it to disk.
-		if in+length == sb && r == a.rows-1 {
-			if err := a.flushStripeGroupLocked(n, state, g, false); err != nil {
+		if offInStripe+length == stripeSize && row == a.rows-1 {
+			if err := a.flushStripeGroupLocked(file, state, group, false); err != nil {
 				state.err = err
 				return done, err
 			}
@@ -185,68 +191,76 @@ func (a *Array) writeToStripesLocked(n *inode, state *fileState, p []byte, off i
 // prepareStripeForWriteLocked returns the buffer for a write to part of a stripe. Parity covers the
 // whole stripe, so any existing data that the write does not replace is first read into the buffer.
 // The caller must hold fileState.io.
-func (a *Array) prepareStripeForWriteLocked(n *inode, state *fileState, stripe, offInStripe, length int64) (*stripeGroup, error) {
-	sb := a.geo.StripeBytes()
-	first := stripe / int64(a.rows) * int64(a.rows)
+func (a *Array) prepareStripeForWriteLocked(
+	file *inode, state *fileState, stripe, offInStripe, length int64,
+) (*stripeGroup, error) {
+	stripeSize := a.geo.StripeBytes()
+	firstStripe := stripe / int64(a.rows) * int64(a.rows)
+
 	state.mu.RLock()
-	g := state.groups[first]
-	var flight chan struct{}
-	if g != nil {
-		flight = g.writeDone
+	group := state.groups[firstStripe]
+	var writeDone chan struct{}
+	if group != nil {
+		writeDone = group.writeDone
 	}
-	count := len(state.groups)
+	bufferedGroups := len(state.groups)
 	state.mu.RUnlock()
 
 	// These buffered stripes are being written to disk. Wait, because changing them now would
 	// invalidate their parity.
-	if flight != nil {
-		<-flight
+	if writeDone != nil {
+		<-writeDone
 		if err := a.checkWritableLocked(state); err != nil {
 			return nil, err
 		}
-		return a.prepareStripeForWriteLocked(n, state, stripe, offInStripe, length)
+		return a.prepareStripeForWriteLocked(file, state, stripe, offInStripe, length)
 	}
 
-	if g == nil {
+	if group == nil {
 		// Random writes have filled many stripe buffers. Flush them to bound memory use.
-		if count >= maxBufferedGroups {
-			if err := a.flushAllBufferedStripesLocked(n, state); err != nil {
+		if bufferedGroups >= maxBufferedGroups {
+			if err := a.flushAllBufferedStripesLocked(file, state); err != nil {
 				return nil, err
 			}
 			a.freeStripeGroupsLocked(state)
 		}
-		g = a.newStripeGroup(first)
+
+		group = a.newStripeGroup(firstStripe)
+
 		state.mu.Lock()
 		if state.groups == nil {
 			state.groups = map[int64]*stripeGroup{}
 		}
-		state.groups[first] = g
+		state.groups[firstStripe] = group
 		state.mu.Unlock()
 	}
 
-	r := int(stripe - first)
-	if g.fill[r] >= 0 {
-		return g, nil
+	row := int(stripe - firstStripe)
+	if group.fill[row] >= 0 {
+		return group, nil
 	}
 
 	// If this write covers all existing data of the stripe, nothing has to be read.
-	have := max(0, min(sb, state.stripedSize-stripe*sb))
-	if have == 0 || (offInStripe == 0 && length >= have) {
-		return g, nil
+	existing := max(0, min(stripeSize, state.stripedSize-stripe*stripeSize))
+	if existing == 0 || (offInStripe == 0 && length >= existing) {
+		return group, nil
 	}
 
-	var infos [maxRows]stripeReadResult
+	var results [maxRows]stripeReadResult
 	view := fileView{
-		slotMap: state.slotMap, size: state.stripedSize, off: stripe * sb, end: stripe*sb + have,
+		slotMap: state.slotMap,
+		size:    state.stripedSize,
+		off:     stripe * stripeSize,
+		end:     stripe*stripeSize + existing,
 	}
-	a.readAndVerifyStripes(n, state, g, r, r+1, view, &infos)
-	if err := infos[r].err; err != nil {
+	a.readAndVerifyStripes(file, state, group, row, row+1, view, &results)
+	if err := results[row].err; err != nil {
 		return nil, err
 	}
 	state.mu.Lock()
-	g.fill[r] = have
+	group.fill[row] = existing
 	state.mu.Unlock()
-	return g, nil
+	return group, nil
 }
 
 // Truncate changes the size of the file.
@@ -256,33 +270,34 @@ func (h *fileHandle) Truncate(size int64) error {
 		err = syscall.EINVAL
 	}
 	if err == nil {
-		h.w.io.Lock()
-		err = h.a.truncateLocked(h.n, h.w, size)
-		h.w.io.Unlock()
+		h.state.io.Lock()
+		err = h.a.truncateLocked(h.inode, h.state, size)
+		h.state.io.Unlock()
 	}
 	return wrapPathError("truncate", h.name, err)
 }
 
 // truncateLocked changes a file's size in memory only. The data stays on disk until the next sync,
 // because a crash would restore the old size. The caller must hold fileState.io.
-func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
-	if err := a.resumeWritesLocked(n, state); err != nil {
+func (a *Array) truncateLocked(file *inode, state *fileState, size int64) error {
+	if err := a.resumeWritesLocked(file, state); err != nil {
 		return err
 	}
 	if err := state.waitForWritesLocked(); err != nil {
 		return err
 	}
-	n.advanceModTime()
-	if size > n.size.Load() {
-		_, err := a.writeFileRangeLocked(n, state, nil, size)
+
+	file.advanceModTime()
+	if size > file.size.Load() {
+		_, err := a.writeFileRangeLocked(file, state, nil, size)
 		return err
 	}
 
 	state.mu.Lock()
 	defer state.mu.Unlock()
-	state.tail = state.tail[:max(0, size-state.tailOffset(n))]
+	state.tail = state.tail[:max(0, size-state.tailOffset(file))]
 	state.unloggedFrom = min(state.unloggedFrom, size)
-	n.size.Store(size)
+	file.size.Store(size)
 	state.needTrim = true
 	state.changed = true
 	state.version++
@@ -310,15 +325,15 @@ func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
 // fileState.io and fileState.mu, and no write may be in flight.
 func (a *Array) shortenStripedPartLocked(state *fileState, size int64) {
 	state.stripedSize = size
-	for first, g := range state.groups {
-		for r := range a.rows {
-			left := size - (first+int64(r))*a.geo.StripeBytes()
+	for first, group := range state.groups {
+		for row := range a.rows {
+			remaining := size - (first+int64(row))*a.geo.StripeBytes()
 			switch {
-			case g.fill[r] < 0:
-			case left <= 0:
-				g.fill[r], g.dirty[r] = -1, false
-			case left < g.fill[r]:
-				g.fill[r] = left
+			case group.fill[row] < 0:
+			case remaining <= 0:
+				group.fill[row], group.dirty[row] = -1, false
+			case remaining < group.fill[row]:
+				group.fill[row] = remaining
 			}
 		}
 	}
@@ -334,9 +349,9 @@ func (h *fileHandle) ReadAt(p []byte, off int64) (int, error) {
 		return 0, wrapPathError("read", h.name, err)
 	}
 
-	h.w.mu.RLock()
-	defer h.w.mu.RUnlock()
-	size := h.n.size.Load()
+	h.state.mu.RLock()
+	defer h.state.mu.RUnlock()
+	size := h.inode.size.Load()
 	if off >= size {
 		if len(p) == 0 {
 			return 0, nil
@@ -357,14 +372,14 @@ func isEOF(err error) bool { return err == io.EOF }
 // readLocked reads a range that is known to be within the file. The caller must hold a read lock of
 // fileState.mu.
 func (h *fileHandle) readLocked(p []byte, off int64) (done int, err error) {
-	tailOffset := h.w.tailOffset(h.n)
+	tailOffset := h.state.tailOffset(h.inode)
 	if off < tailOffset {
-		done, err = h.readStripedPartLocked(p[:min(int64(len(p)), tailOffset-off)], off, h.w.stripedSize)
+		done, err = h.readStripedPartLocked(p[:min(int64(len(p)), tailOffset-off)], off, h.state.stripedSize)
 	}
 	if err != nil || done == len(p) {
 		return done, err
 	}
-	return done + copy(p[done:], h.w.tail[off+int64(done)-tailOffset:]), nil
+	return done + copy(p[done:], h.state.tail[off+int64(done)-tailOffset:]), nil
 }
 
 // readStripedPartLocked reads a range within the striped part. It tries the cheapest source first:
@@ -374,13 +389,13 @@ func (h *fileHandle) readStripedPartLocked(p []byte, off, fileSize int64) (int, 
 	if n, ok := h.ahead.readPrefetchedLocked(h, p, off, fileSize); ok {
 		return n, nil
 	}
-	if h.a.readFromWriteBufferLocked(h.n, h.w, p, off) {
+	if h.a.readFromWriteBufferLocked(h.inode, h.state, p, off) {
 		return len(p), nil
 	}
 	if n, ok := h.unit.readFromCachedStripeUnitLocked(h, p, off, fileSize); ok {
 		return n, nil
 	}
-	return h.a.readFileRangeLocked(h.n, h.w, p, off, fileSize)
+	return h.a.readFileRangeLocked(h.inode, h.state, p, off, fileSize)
 }
 
 // unitCache holds the most recently read stripe unit. Units are always read whole to verify their
@@ -397,25 +412,28 @@ type unitCache struct {
 // readFromCachedStripeUnitLocked serves a read that lies within one stripe unit, using the cache.
 // It returns false for any other read or if the cache is busy. It requires a read lock of
 // fileState.mu.
-func (c *unitCache) readFromCachedStripeUnitLocked(h *fileHandle, p []byte, off, fileSize int64) (done int, ok bool) {
-	unit := h.a.geo.Unit
-	start := off - off%unit
+func (c *unitCache) readFromCachedStripeUnitLocked(
+	h *fileHandle, p []byte, off, fileSize int64,
+) (done int, ok bool) {
+	unitSize := h.a.geo.Unit
+	start := off - off%unitSize
 	end := off + int64(len(p))
-	isPartOfUnit := int64(len(p)) < unit && end <= start+unit
+	isPartOfUnit := int64(len(p)) < unitSize && end <= start+unitSize
 	if !isPartOfUnit || !c.mu.TryLock() {
 		return 0, false
 	}
 	defer c.mu.Unlock()
 
 	isCached := c.n != 0 && c.off == start && end <= start+int64(c.n)
-	if !isCached || c.version != h.w.version {
+	if !isCached || c.version != h.state.version {
 		if c.buf == nil {
-			c.buf = make([]byte, unit)
+			c.buf = make([]byte, unitSize)
 		}
-		n, err := h.a.readFileRangeLocked(h.n, h.w, c.buf[:min(unit, fileSize-start)], start, fileSize)
+		buf := c.buf[:min(unitSize, fileSize-start)]
+		n, err := h.a.readFileRangeLocked(h.inode, h.state, buf, start, fileSize)
 		c.n = n
 		c.off = start
-		c.version = h.w.version
+		c.version = h.state.version
 		if err != nil || end > start+int64(n) {
 			c.n = 0
 			return 0, false
@@ -426,12 +444,14 @@ func (c *unitCache) readFromCachedStripeUnitLocked(h *fileHandle, p []byte, off,
 
 // readFileRangeLocked reads a range of a file, one group of consecutive stripes at a time. The
 // caller must hold a read lock of fileState.mu.
-func (a *Array) readFileRangeLocked(n *inode, state *fileState, p []byte, off, fileSize int64) (done int, err error) {
-	gb := a.geo.StripeBytes() * int64(a.rows)
+func (a *Array) readFileRangeLocked(
+	file *inode, state *fileState, p []byte, off, fileSize int64,
+) (done int, err error) {
+	groupSize := a.geo.StripeBytes() * int64(a.rows)
 	for done < len(p) {
-		length := min(int64(len(p)-done), gb-off%gb)
-		x, err := a.readStripeGroupLocked(n, state, p[done:done+int(length)], off, fileSize)
-		done, off = done+x, off+int64(x)
+		length := min(int64(len(p)-done), groupSize-off%groupSize)
+		count, err := a.readStripeGroupLocked(file, state, p[done:done+int(length)], off, fileSize)
+		done, off = done+count, off+int64(count)
 		if err != nil {
 			return done, err
 		}
@@ -441,55 +461,61 @@ func (a *Array) readFileRangeLocked(n *inode, state *fileState, p []byte, off, f
 
 // readFromWriteBufferLocked reads part of a stripe unit if it is buffered in memory, and reports
 // whether it was. The caller must hold a read lock of fileState.mu.
-func (a *Array) readFromWriteBufferLocked(n *inode, state *fileState, p []byte, off int64) bool {
-	sb := a.geo.StripeBytes()
-	stripe, in := off/sb, off%sb
-	if in%a.geo.Unit+int64(len(p)) > a.geo.Unit {
+func (a *Array) readFromWriteBufferLocked(file *inode, state *fileState, p []byte, off int64) bool {
+	stripeSize := a.geo.StripeBytes()
+	stripe, offInStripe := off/stripeSize, off%stripeSize
+	if offInStripe%a.geo.Unit+int64(len(p)) > a.geo.Unit {
 		return false
 	}
+
 	first := stripe / int64(a.rows) * int64(a.rows)
-	g := state.groups[first]
-	if g == nil || g.fill[stripe-first] < 0 {
+	group := state.groups[first]
+	if group == nil || group.fill[stripe-first] < 0 {
 		return false
 	}
-	a.copyFromStripe(g, n.id, int(stripe-first), in, p)
+	a.copyFromStripe(group, file.id, int(stripe-first), offInStripe, p)
 	return true
 }
 
 // readStripeGroupLocked reads and verifies a range within one group of consecutive stripes, using
 // buffered stripes where available. The caller must hold a read lock of fileState.mu.
-func (a *Array) readStripeGroupLocked(n *inode, state *fileState, p []byte, off, fileSize int64) (done int, err error) {
-	sb := a.geo.StripeBytes()
-	first := off / sb / int64(a.rows) * int64(a.rows)
-	from, end := int(off/sb-first), int((off+int64(len(p))-1)/sb-first)+1
-	cached := state.groups[first]
-	g := a.newStripeGroup(first)
-	defer a.freeStripeGroup(g)
+func (a *Array) readStripeGroupLocked(
+	file *inode, state *fileState, p []byte, off, fileSize int64,
+) (done int, err error) {
+	stripeSize := a.geo.StripeBytes()
+	firstStripe := off / stripeSize / int64(a.rows) * int64(a.rows)
+	firstRow := int(off/stripeSize - firstStripe)
+	endRow := int((off+int64(len(p))-1)/stripeSize-firstStripe) + 1
+	buffered := state.groups[firstStripe]
+	group := a.newStripeGroup(firstStripe)
+	defer a.freeStripeGroup(group)
 
-	var infos [maxRows]stripeReadResult
 	// Read the stripes that are not in memory from disk, adjacent ones with a single call.
-	for r := from; r < end; {
-		to := r
-		for to < end && (cached == nil || cached.fill[to] < 0) {
-			to++
+	var results [maxRows]stripeReadResult
+	for row := firstRow; row < endRow; {
+		runEnd := row
+		for runEnd < endRow && (buffered == nil || buffered.fill[runEnd] < 0) {
+			runEnd++
 		}
-		if to > r {
-			a.readAndVerifyStripes(n, state, g, r, to, fileView{slotMap: state.slotMap, size: fileSize, off: off, end: off + int64(len(p))}, &infos)
+		if runEnd > row {
+			view := fileView{slotMap: state.slotMap, size: fileSize, off: off, end: off + int64(len(p))}
+			a.readAndVerifyStripes(file, state, group, row, runEnd, view, &results)
 		}
-		r = to + 1
+		row = runEnd + 1
 	}
 
-	for r := from; r < end; r++ {
-		in := off - (first+int64(r))*sb
-		length := min(int64(len(p)), sb-in)
-		src := g
-		if cached != nil && cached.fill[r] >= 0 {
-			src = cached
-		} else if infos[r].err != nil {
-			return done, infos[r].err
+	for row := firstRow; row < endRow; row++ {
+		offInStripe := off - (firstStripe+int64(row))*stripeSize
+		length := min(int64(len(p)), stripeSize-offInStripe)
+		src := group
+		if buffered != nil && buffered.fill[row] >= 0 {
+			src = buffered
+		} else if results[row].err != nil {
+			return done, results[row].err
 		}
-		a.recordBadUnit(stripeID{n.id, first + int64(r)}, &infos[r])
-		a.copyFromStripe(src, n.id, r, in, p[:length])
+
+		a.recordBadUnit(stripeID{file.id, firstStripe + int64(row)}, &results[row])
+		a.copyFromStripe(src, file.id, row, offInStripe, p[:length])
 		p = p[length:]
 		off += length
 		done += int(length)

@@ -43,17 +43,17 @@ func (a *Array) EnableTails() {
 }
 
 // tailOffset returns the file offset of the tail. The caller must hold fileState.io or fileState.mu.
-func (s *fileState) tailOffset(n *inode) int64 { return n.size.Load() - int64(len(s.tail)) }
+func (s *fileState) tailOffset(file *inode) int64 { return file.size.Load() - int64(len(s.tail)) }
 
 // fitsInTailLocked reports whether a write of the range from off to end can go to the tail. The
 // caller must hold fileState.io.
-func (a *Array) fitsInTailLocked(n *inode, state *fileState, off, end int64) bool {
+func (a *Array) fitsInTailLocked(file *inode, state *fileState, off, end int64) bool {
 	// The file needs a commit of its stripes anyway, or the write leaves a part of them unchanged.
 	if state.stripesChanged || end < state.stripedSize {
 		return false
 	}
 
-	size := max(end, n.size.Load())
+	size := max(end, file.size.Load())
 	tailSize := size - min(off, state.stripedSize)
 	unloggedSize := size - min(off, state.unloggedFrom)
 	return tailSize <= a.tailLimit && unloggedSize <= maxUnloggedTailSize
@@ -62,7 +62,7 @@ func (a *Array) fitsInTailLocked(n *inode, state *fileState, off, end int64) boo
 // writeToTailLocked performs a write for which fitsInTailLocked holds. If the write begins in the
 // striped part, the tail takes those bytes over, as when a meta file's last checksum is replaced.
 // The caller must hold fileState.io.
-func (a *Array) writeToTailLocked(n *inode, state *fileState, p []byte, off int64) {
+func (a *Array) writeToTailLocked(file *inode, state *fileState, p []byte, off int64) {
 	state.mu.Lock()
 	defer state.mu.Unlock()
 	state.version++
@@ -75,16 +75,16 @@ func (a *Array) writeToTailLocked(n *inode, state *fileState, p []byte, off int6
 	state.tail = append(state.tail, p[overwritten:]...)
 
 	state.unloggedFrom = min(state.unloggedFrom, off)
-	n.size.Store(state.stripedSize + int64(len(state.tail)))
+	file.size.Store(state.stripedSize + int64(len(state.tail)))
 }
 
 // spillTailLocked moves the tail into the stripe buffers. The inode keeps the logged tail until the
 // stripes are committed. If the call fails, it can be repeated. The caller must hold fileState.io.
-func (a *Array) spillTailLocked(n *inode, state *fileState) error {
+func (a *Array) spillTailLocked(file *inode, state *fileState) error {
 	if len(state.tail) == 0 {
 		return nil
 	}
-	if _, err := a.writeToStripesLocked(n, state, state.tail, state.tailOffset(n)); err != nil {
+	if _, err := a.writeToStripesLocked(file, state, state.tail, state.tailOffset(file)); err != nil {
 		return err
 	}
 
@@ -96,15 +96,15 @@ func (a *Array) spillTailLocked(n *inode, state *fileState) error {
 
 // queueTailCommitLocked queues a record with the tail's changes, if the file has no other changes and
 // the log has room. It reports whether it did. The caller must hold fileState.io.
-func (a *Array) queueTailCommitLocked(n *inode, state *fileState) (isQueued bool, err error) {
+func (a *Array) queueTailCommitLocked(file *inode, state *fileState) (isQueued bool, err error) {
 	if state.stripesChanged {
 		return false, nil
 	}
-	r := &logRecord{
+	record := &logRecord{
 		kind:   recTail,
-		id:     n.id,
+		id:     file.id,
 		size:   state.stripedSize,
-		time:   n.mod.Load(),
+		time:   file.mod.Load(),
 		offset: state.unloggedFrom,
 		data:   state.tail[state.unloggedFrom-state.stripedSize:],
 	}
@@ -117,75 +117,75 @@ func (a *Array) queueTailCommitLocked(n *inode, state *fileState) (isQueued bool
 	defer a.startDrainIfDueLocked()
 
 	// A truncation needs no room, and must succeed on a full array.
-	if len(r.data) > 0 && !a.hasRoomForTailLocked(n, len(state.tail)) {
+	if len(record.data) > 0 && !a.hasRoomForTailLocked(file, len(state.tail)) {
 		return false, nil
 	}
-	if err := a.applyAndQueueLogRecordLocked(r); err != nil {
+	if err := a.applyAndQueueLogRecordLocked(record); err != nil {
 		return false, err
 	}
-	state.markCommittedLocked(n, a.recorded)
+	state.markCommittedLocked(file, a.recorded)
 	return true, nil
 }
 
 // hasRoomForTailLocked reports whether the log may take a file's tail of the given size. The caller
 // must hold Array.mu.
-func (a *Array) hasRoomForTailLocked(n *inode, size int) bool {
+func (a *Array) hasRoomForTailLocked(file *inode, size int) bool {
 	// A full disk continues its log in the reserve, most of which must remain for deletions.
 	sparesReserve := a.reserved.Load() > 0 && int64(len(a.pending)) < a.baseReserve()/4
-	growth := computeTailCost(size) - computeTailCost(len(n.loggedTail))
+	growth := computeTailCost(size) - computeTailCost(len(file.loggedTail))
 	return sparesReserve && a.tree.tailCost+growth <= a.logBudget.Load()
 }
 
 // applyTailRecord replaces a file's contents from r.offset on. Like applyFileSyncRecord, it ignores
 // a file that has been deleted.
 func (t *dirTree) applyTailRecord(r *logRecord) error {
-	n := t.files[r.id]
-	if n == nil {
+	file := t.files[r.id]
+	if file == nil {
 		return nil
 	}
 
 	// A record that shortens the striped part has the whole tail.
 	kept := r.offset - r.size
-	keepsStripes := r.size == n.loggedSize && 0 <= kept && kept <= int64(len(n.loggedTail))
-	shortensStripes := r.size < n.loggedSize && kept == 0
+	keepsStripes := r.size == file.loggedSize && 0 <= kept && kept <= int64(len(file.loggedTail))
+	shortensStripes := r.size < file.loggedSize && kept == 0
 	if !keepsStripes && !shortensStripes {
 		return syscall.EINVAL
 	}
 
-	n.loggedSize = r.size
-	t.setLoggedTail(n, n.loggedTail[:kept]+string(r.data))
-	n.mod.Store(r.time)
-	if n.state == nil {
-		n.size.Store(r.offset + int64(len(r.data)))
+	file.loggedSize = r.size
+	t.setLoggedTail(file, file.loggedTail[:kept]+string(r.data))
+	file.mod.Store(r.time)
+	if file.state == nil {
+		file.size.Store(r.offset + int64(len(r.data)))
 	}
 	return nil
 }
 
 // setLoggedTail replaces the logged tail of a file, and updates the tree's totals.
-func (t *dirTree) setLoggedTail(n *inode, tail string) {
-	t.forgetLoggedTail(n)
-	n.loggedTail = tail
+func (t *dirTree) setLoggedTail(file *inode, tail string) {
+	t.forgetLoggedTail(file)
+	file.loggedTail = tail
 
 	t.tailBytes += int64(len(tail))
 	if cost := computeTailCost(len(tail)); cost > 0 {
 		t.tailCost += cost
-		t.drainable[n.id] = true
+		t.drainable[file.id] = true
 	}
 }
 
 // forgetLoggedTail takes a file's logged tail out of the tree's totals. A deleted file keeps the
 // tail itself, because it may still be open.
-func (t *dirTree) forgetLoggedTail(n *inode) {
-	t.tailBytes -= int64(len(n.loggedTail))
-	t.tailCost -= computeTailCost(len(n.loggedTail))
-	delete(t.drainable, n.id)
+func (t *dirTree) forgetLoggedTail(file *inode) {
+	t.tailBytes -= int64(len(file.loggedTail))
+	t.tailCost -= computeTailCost(len(file.loggedTail))
+	delete(t.drainable, file.id)
 }
 
 // resetToLoggedLocked makes the state describe the file as it was last committed. The caller must
 // hold fileState.io and fileState.mu, unless the state is new.
-func (s *fileState) resetToLoggedLocked(n *inode) {
-	s.slotMap, s.usedSlots = n.slotMap, nil
-	s.stripedSize, s.tail = n.loggedSize, []byte(n.loggedTail)
+func (s *fileState) resetToLoggedLocked(file *inode) {
+	s.slotMap, s.usedSlots = file.slotMap, nil
+	s.stripedSize, s.tail = file.loggedSize, []byte(file.loggedTail)
 	s.unloggedFrom = s.stripedSize + int64(len(s.tail))
 	s.changed, s.stripesChanged = false, false
 	s.version++

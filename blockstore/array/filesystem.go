@@ -27,15 +27,15 @@ func wrapPathError(op, name string, err error) error {
 
 // heldFile is a file whose state is held by a reference.
 type heldFile struct {
-	n     *inode
+	inode *inode
 	state *fileState
 }
 
 // fileHandle is an open file. All handles of a file share its fileState.
 type fileHandle struct {
 	a      *Array
-	n      *inode
-	w      *fileState
+	inode  *inode
+	state  *fileState
 	name   string
 	write  bool
 	closed atomic.Bool
@@ -55,42 +55,47 @@ func (a *Array) openFile(op, name string, writable bool) (vfs.File, error) {
 	if a.closed {
 		return nil, wrapPathError(op, name, errClosed)
 	}
-	e, err := a.tree.lookup(name)
-	if err == nil && e.isDir() {
+
+	entry, err := a.tree.lookup(name)
+	if err == nil && entry.isDir() {
 		err = syscall.EISDIR
 	}
 	if err != nil {
 		return nil, wrapPathError(op, name, err)
 	}
-	return a.newFileHandleLocked(e.file, name, writable), nil
+	return a.newFileHandleLocked(entry.file, name, writable), nil
 }
 
-func (a *Array) newFileHandleLocked(n *inode, name string, writable bool) *fileHandle {
-	if n.state == nil {
-		n.state = newFileState(a, n)
+func (a *Array) newFileHandleLocked(file *inode, name string, writable bool) *fileHandle {
+	if file.state == nil {
+		file.state = newFileState(a, file)
 	}
-	n.refs++
-	return &fileHandle{a: a, n: n, w: n.state, name: name, write: writable}
+	file.refs++
+	return &fileHandle{a: a, inode: file, state: file.state, name: name, write: writable}
 }
 
 // Create creates a new file and opens it for reading and writing.
 func (a *Array) Create(name string) (vfs.File, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	id := a.tree.nextID
-	if err := a.applyAndQueueLogRecordLocked(&logRecord{kind: recCreate, path: name, id: id, time: nowNanos()}); err != nil {
+	record := &logRecord{kind: recCreate, path: name, id: id, time: nowNanos()}
+	if err := a.applyAndQueueLogRecordLocked(record); err != nil {
 		return nil, wrapPathError("create", name, err)
 	}
+
 	a.subdirFiles[id/filesPerSubdir]++
 	return a.newFileHandleLocked(a.tree.files[id], name, true), nil
 }
 
-func (a *Array) applyMetadataChange(op, name string, r logRecord) error {
+func (a *Array) applyMetadataChange(op, name string, record logRecord) error {
 	a.mu.Lock()
-	r.time = nowNanos()
-	err := a.applyAndQueueLogRecordLocked(&r)
+	record.time = nowNanos()
+	err := a.applyAndQueueLogRecordLocked(&record)
 	shouldReclaim := len(a.pendingDeletions) >= reclaimThreshold
 	a.mu.Unlock()
+
 	if err == nil && shouldReclaim {
 		if err = a.flushMetadataLog(); isOutOfResources(err) {
 			err = nil // the change is applied in memory, and a later flush will log it
@@ -120,27 +125,29 @@ func (a *Array) Rename(oldName, newName string) error {
 // MkdirAll durably creates a directory and any missing parents.
 func (a *Array) MkdirAll(dir string) error {
 	a.mu.Lock()
-	made, at := false, ""
+	hasCreated, prefix := false, ""
 	var err error
 	for _, part := range splitPath(dir) {
-		at += "/" + part
-		e, ferr := a.tree.lookup(at)
+		prefix += "/" + part
+		entry, lookupErr := a.tree.lookup(prefix)
 		switch {
-		case ferr == nil && e.isDir():
+		case lookupErr == nil && entry.isDir():
 			continue
-		case ferr == nil:
+		case lookupErr == nil:
 			err = syscall.ENOTDIR
-		case errors.Is(ferr, fs.ErrNotExist):
-			err, made = a.applyAndQueueLogRecordLocked(&logRecord{kind: recMkdir, path: at, time: nowNanos()}), true
+		case errors.Is(lookupErr, fs.ErrNotExist):
+			err = a.applyAndQueueLogRecordLocked(&logRecord{kind: recMkdir, path: prefix, time: nowNanos()})
+			hasCreated = true
 		default:
-			err = ferr
+			err = lookupErr
 		}
 		if err != nil {
 			break
 		}
 	}
 	a.mu.Unlock()
-	if err == nil && made {
+
+	if err == nil && hasCreated {
 		err = a.flushMetadataLog()
 	}
 	return wrapPathError("mkdir", dir, err)
@@ -150,15 +157,17 @@ func (a *Array) MkdirAll(dir string) error {
 func (a *Array) ReadDir(dir string) ([]vfs.Entry, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	e, err := a.tree.lookup(dir)
-	if err == nil && !e.isDir() {
+
+	entry, err := a.tree.lookup(dir)
+	if err == nil && !entry.isDir() {
 		err = syscall.ENOTDIR
 	}
 	if err != nil {
 		return nil, wrapPathError("readdir", dir, err)
 	}
-	list := make([]vfs.Entry, 0, len(e.children))
-	for name, child := range e.children {
+
+	list := make([]vfs.Entry, 0, len(entry.children))
+	for name, child := range entry.children {
 		list = append(list, child.toVFSEntry(name))
 	}
 	slices.SortFunc(list, func(x, y vfs.Entry) int { return strings.Compare(x.Name, y.Name) })
@@ -202,15 +211,16 @@ func (a *Array) SyncDir(dir string) error {
 func (a *Array) Publish(name string, write func(w io.Writer) error) error {
 	a.mu.Lock()
 	a.temp++
-	n := a.temp
+	number := a.temp
 	a.mu.Unlock()
+
 	for {
 		// Skip temporary file names that an earlier process left behind.
-		temp := vfs.TempFileName(name, n)
+		temp := vfs.TempFileName(name, number)
 		if _, err := a.Stat(temp); err != nil {
 			return vfs.PublishWith(a, name, temp, write)
 		}
-		n += 1 << 32
+		number += 1 << 32
 	}
 }
 
@@ -227,6 +237,7 @@ func (a *Array) Lock(name string) (io.Closer, error) {
 	if err := f.Close(); err != nil {
 		return nil, wrapPathError("lock", name, err)
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	clean := path.Clean("/" + name)
@@ -240,8 +251,8 @@ func (a *Array) Lock(name string) (io.Closer, error) {
 // OpenRoot implements vfs.FS by checking only that dir exists. The array has no permissions, links
 // or mounts of its own, and accesses each member disk through a root.
 func (a *Array) OpenRoot(dir string) (vfs.Root, error) {
-	st, err := a.Stat(dir)
-	if err == nil && !st.Dir {
+	entry, err := a.Stat(dir)
+	if err == nil && !entry.Dir {
 		err = syscall.ENOTDIR
 	}
 	if err != nil {
@@ -254,21 +265,25 @@ func (a *Array) OpenRoot(dir string) (vfs.Root, error) {
 func (a *Array) Usage(name string) (vfs.Usage, error) {
 	a.mu.Lock()
 	_, err := a.tree.lookup(name)
-	shouldReclaim := slices.ContainsFunc(a.pendingDeletions, func(d pendingDeletion) bool { return !d.isTiny })
+	shouldReclaim := slices.ContainsFunc(a.pendingDeletions, func(d pendingDeletion) bool {
+		return !d.isTiny
+	})
 	a.mu.Unlock()
 	if err != nil {
 		return vfs.Usage{}, wrapPathError("usage", name, err)
 	}
+
 	if shouldReclaim {
 		_ = a.flushMetadataLog() // flush the metadata log so that deleted files count as free space
 	}
-	u, err := a.diskUsage()
+	usage, err := a.diskUsage()
+
 	// Another program may have freed space, and may take all of it again.
-	if u.Free > 2*ballastSize*int64(a.geo.Members()) && a.logMu.TryLock() {
+	if usage.Free > 2*ballastSize*int64(a.geo.Members()) && a.logMu.TryLock() {
 		a.createReservedSpaceFilesLocked()
 		a.logMu.Unlock()
 	}
-	return u, wrapPathError("usage", name, err)
+	return usage, wrapPathError("usage", name, err)
 }
 
 // dropFileReference drops one reference to a file. When the last reference goes:
@@ -278,60 +293,65 @@ func (a *Array) Usage(name string) (vfs.Usage, error) {
 //   - Otherwise buffered stripes are written. If everything is logged, the fileState is freed.
 //   - If unsynced changes remain, the fileState is kept, or the file would revert to its logged
 //     state.
-func (a *Array) dropFileReference(n *inode, state *fileState) error {
+func (a *Array) dropFileReference(file *inode, state *fileState) error {
 	a.mu.Lock()
-	if n.refs > 1 {
-		n.refs--
+	if file.refs > 1 {
+		file.refs--
 		a.mu.Unlock()
 		return nil
 	}
-	linked := n.links > 0
+	isLinked := file.links > 0
 	a.mu.Unlock()
+
 	state.io.Lock()
 	defer state.io.Unlock()
 	var err error
 	switch {
-	// The file has been deleted, so do not write its buffered data.
-	case !linked:
+	case !isLinked:
+		// The file has been deleted, so do not write its buffered data.
 		state.pendingWrites.Wait()
 	default:
-		if err = a.resumeWritesLocked(n, state); err == nil {
-			err = a.flushAllBufferedStripesLocked(n, state)
+		if err = a.resumeWritesLocked(file, state); err == nil {
+			err = a.flushAllBufferedStripesLocked(file, state)
 		}
 		if err == nil {
 			a.freeStripeGroupsLocked(state)
 		}
 	}
-	if linked && err == nil && state.needTrim && !state.changed {
-		a.trimUnitFilesLocked(n, state)
+	if isLinked && err == nil && state.needTrim && !state.changed {
+		a.trimUnitFilesLocked(file, state)
 	}
+
+	// The file may have been opened again or unlinked while Array.mu was released.
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n.refs--
-	if n.refs > 0 {
+	file.refs--
+	if file.refs > 0 {
 		return err
 	}
+
 	switch {
-	case n.links == 0:
-		a.scheduleFileDeletionLocked(n)
+	case file.links == 0:
+		a.scheduleFileDeletionLocked(file)
 		return err
-	// The file has unsynced data on disk, and only its in-memory state records where that data is.
-	// Keep the state until the next sync.
 	case err != nil || state.changed:
-		a.unsynced[n] = true
+		// The file has unsynced data on disk, and only its in-memory state records where that data is.
+		// Keep the state until the next sync.
+		a.unsynced[file] = true
 		return err
 	}
-	delete(a.unsynced, n)
+
+	delete(a.unsynced, file)
 	state.closeStripeUnitFiles()
-	n.state = nil
+	file.state = nil
 	return err
 }
 
 func (s *fileState) closeStripeUnitFiles() {
 	for i := range s.unitFiles {
-		c := &s.unitFiles[i]
-		c.mu.Lock()
-		c.close()
-		c.mu.Unlock()
+		files := &s.unitFiles[i]
+		files.mu.Lock()
+		files.close()
+		files.mu.Unlock()
 	}
 }

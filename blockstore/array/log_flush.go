@@ -23,15 +23,16 @@ import (
 
 // applyAndQueueLogRecordLocked applies a change to the in-memory directory tree and queues it for
 // the metadata log. The caller must hold Array.mu.
-func (a *Array) applyAndQueueLogRecordLocked(r *logRecord) error {
+func (a *Array) applyAndQueueLogRecordLocked(record *logRecord) error {
 	if a.closed {
 		return errClosed
 	}
-	unlinked, err := a.tree.applyRecord(r)
+	unlinked, err := a.tree.applyRecord(record)
 	if err != nil {
 		return err
 	}
-	a.pending = r.appendTo(a.pending)
+
+	a.pending = record.appendTo(a.pending)
 	a.recorded++
 	if unlinked != nil && unlinked.links == 0 {
 		a.scheduleFileDeletionLocked(unlinked)
@@ -42,15 +43,20 @@ func (a *Array) applyAndQueueLogRecordLocked(r *logRecord) error {
 // scheduleFileDeletionLocked queues a file with no links for deletion, unless it is still open and
 // therefore readable. Its stripe units are deleted only once the unlink is durable, because until
 // then a power failure may restore the name. The caller must hold Array.mu.
-func (a *Array) scheduleFileDeletionLocked(n *inode) {
-	if n.refs == 0 {
-		delete(a.unsynced, n)
-		if n.state != nil {
-			n.state.closeStripeUnitFiles()
-			n.state = nil
+func (a *Array) scheduleFileDeletionLocked(file *inode) {
+	if file.refs == 0 {
+		delete(a.unsynced, file)
+		if file.state != nil {
+			file.state.closeStripeUnitFiles()
+			file.state = nil
 		}
-		isTiny := n.loggedSize == 0 && n.size.Load() <= maxPermanentTailSize
-		a.pendingDeletions = append(a.pendingDeletions, pendingDeletion{id: n.id, at: a.recorded, isTiny: isTiny})
+
+		isTiny := file.loggedSize == 0 && file.size.Load() <= maxPermanentTailSize
+		a.pendingDeletions = append(a.pendingDeletions, pendingDeletion{
+			id:     file.id,
+			at:     a.recorded,
+			isTiny: isTiny,
+		})
 	}
 }
 
@@ -101,27 +107,27 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	}
 
 	a.mu.Lock()
-	b, upTo := a.batch, a.recorded
-	b = append(b[:0], make([]byte, batchHeaderSize)...)
-	b = append(b, a.pending...)
+	batch, upTo := a.batch, a.recorded
+	batch = append(batch[:0], make([]byte, batchHeaderSize)...)
+	batch = append(batch, a.pending...)
 	a.pending = a.pending[:0]
 	a.mu.Unlock()
-	a.batch = b
+	a.batch = batch
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		a.needCheckpoint = true // the records are no longer pending
 		return err
 	}
 
 	a.seq++
-	writeLogBatchHeader(b, a.id, a.seq, a.gen, batchFlush)
+	writeLogBatchHeader(batch, a.id, a.seq, a.gen, batchFlush)
 
 	padding := min(logPadding, a.baseReserve()/4) // on a full disk, it comes out of the reserve
 	var hasBadSector atomic.Bool
 	appendBatch := func() error {
-		return a.forEachWritableDisk(func(m *memberDisk) error {
-			err := m.appendToMetadataLog(b, padding)
+		return a.forEachWritableDisk(func(disk *memberDisk) error {
+			err := disk.appendToMetadataLog(batch, padding)
 			if errors.Is(err, errBadSector) {
-				a.emitEvent(Event{Kind: MetadataCorrupt, Dir: m.dir, Err: err})
+				a.emitEvent(Event{Kind: MetadataCorrupt, Dir: disk.dir, Err: err})
 				hasBadSector.Store(true)
 				return nil
 			}
@@ -144,8 +150,9 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 		a.needCheckpoint = true // the records may be half written, so switch to a new log file
 		return err
 	}
-	for _, m := range a.memberDisks() {
-		m.logEnd += int64(len(b))
+
+	for _, disk := range a.memberDisks() {
+		disk.logEnd += int64(len(batch))
 	}
 
 	if err := a.persistDiskFailuresLocked(); err != nil {
@@ -153,7 +160,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	}
 
 	a.durable.Store(upTo)
-	a.sinceCheckpoint += int64(len(b))
+	a.sinceCheckpoint += int64(len(batch))
 	if a.reserved.Load() > 0 { // an incomplete reserve is restored only when space has been freed
 		a.createReservedSpaceFilesLocked()
 	}
@@ -215,10 +222,11 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	a.needCheckpoint = true // forbid appends to the old log until the checkpoint succeeds
 	a.gen++
 	a.seq++
+
 	a.mu.Lock()
 	upTo := a.recorded
 	a.checkpointFiles, a.checkpointTails = int64(len(a.tree.files)), a.tree.tailBytes
-	b := a.tree.encodeCheckpoint(a.id, a.seq, a.gen)
+	checkpoint := a.tree.encodeCheckpoint(a.id, a.seq, a.gen)
 	a.pending = a.pending[:0]
 	a.mu.Unlock()
 
@@ -226,11 +234,11 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}
-	err := a.forEachWritableDisk(func(m *memberDisk) error {
-		if err := m.createMetadataLogFile(a.gen, b); err != nil {
+	err := a.forEachWritableDisk(func(disk *memberDisk) error {
+		if err := disk.createMetadataLogFile(a.gen, checkpoint); err != nil {
 			return err
 		}
-		return m.removeOldMetadataLogs(a.gen)
+		return disk.removeOldMetadataLogs(a.gen)
 	})
 	if err != nil {
 		return err
@@ -242,7 +250,7 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	a.needCheckpoint = false
 	a.durable.Store(upTo)
 	a.sinceCheckpoint = 0
-	a.checkpointSize = int64(len(b))
+	a.checkpointSize = int64(len(checkpoint))
 	a.writeSeq.Store(a.gen << 32)
 	return nil
 }
@@ -261,11 +269,11 @@ func (a *Array) reclaimDeletedFiles() {
 	a.mu.Lock()
 	var deletedIDs []uint64
 	remaining := a.pendingDeletions[:0]
-	for _, d := range a.pendingDeletions {
-		if d.at <= durable {
-			deletedIDs = append(deletedIDs, d.id)
+	for _, deletion := range a.pendingDeletions {
+		if deletion.at <= durable {
+			deletedIDs = append(deletedIDs, deletion.id)
 		} else {
-			remaining = append(remaining, d)
+			remaining = append(remaining, deletion)
 		}
 	}
 	a.pendingDeletions = remaining
@@ -273,10 +281,11 @@ func (a *Array) reclaimDeletedFiles() {
 	if len(deletedIDs) == 0 {
 		return
 	}
+
 	needsRetry := make([]atomic.Bool, len(deletedIDs))
-	_ = a.forEachWritableDisk(func(m *memberDisk) error { // any other error fails the disk
+	_ = a.forEachWritableDisk(func(disk *memberDisk) error { // any other error fails the disk
 		for i, id := range deletedIDs {
-			if err := m.removeStripeUnitFiles(id); isOutOfResources(err) {
+			if err := disk.removeStripeUnitFiles(id); isOutOfResources(err) {
 				needsRetry[i].Store(true)
 			} else if err != nil {
 				return err
@@ -284,6 +293,7 @@ func (a *Array) reclaimDeletedFiles() {
 		}
 		return nil
 	})
+
 	for i, id := range deletedIDs {
 		if needsRetry[i].Load() {
 			a.mu.Lock()
@@ -293,6 +303,7 @@ func (a *Array) reclaimDeletedFiles() {
 		}
 		a.releaseStripeUnitDir(id)
 	}
+
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
 	a.createReservedSpaceFilesLocked()
@@ -309,9 +320,10 @@ func (a *Array) releaseStripeUnitDir(fileID uint64) {
 		delete(a.subdirFiles, subdir)
 	}
 	a.mu.Unlock()
-	for _, m := range a.memberDisks() {
-		if isUnused && m.isWritable() {
-			m.removeStripeUnitDir(fileID)
+
+	for _, disk := range a.memberDisks() {
+		if isUnused && disk.isWritable() {
+			disk.removeStripeUnitDir(fileID)
 		}
 	}
 }
@@ -350,7 +362,9 @@ func (a *Array) resizeReservedSpaceFilesLocked() {
 	if a.reserved.Load() == size {
 		return
 	}
-	if a.forEachWritableDisk(func(m *memberDisk) error { return m.createReservedSpaceFile(size) }) != nil {
+
+	err := a.forEachWritableDisk(func(disk *memberDisk) error { return disk.createReservedSpaceFile(size) })
+	if err != nil {
 		size = 0
 	}
 	a.reserved.Store(size)
@@ -358,23 +372,25 @@ func (a *Array) resizeReservedSpaceFilesLocked() {
 
 func (m *memberDisk) createReservedSpaceFile(size int64) error {
 	name := path.Join(m.dir, reservedSpaceFile)
-	f, err := m.fs.Create(name)
+	file, err := m.fs.Create(name)
 	if errors.Is(err, fs.ErrExist) {
-		f, err = m.fs.OpenWrite(name)
+		file, err = m.fs.OpenWrite(name)
 	}
 	if err != nil {
 		return err
 	}
-	have, err := f.Size()
-	if err == nil && have < size {
-		if err = vfs.ZeroFill(f, have, size-have); err == nil {
-			err = f.Sync()
+
+	oldSize, err := file.Size()
+	if err == nil && oldSize < size {
+		if err = vfs.ZeroFill(file, oldSize, size-oldSize); err == nil {
+			err = file.Sync()
 		}
-	} else if err == nil && have > size {
-		err = f.Truncate(size)
+	} else if err == nil && oldSize > size {
+		err = file.Truncate(size)
 	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
+
+	if closeErr := file.Close(); err == nil {
+		err = closeErr
 	}
 	return err
 }
@@ -388,34 +404,39 @@ func (a *Array) ReleaseReservedSpace() {
 	if a.closing {
 		return
 	}
+
 	a.reserved.Store(0)
 	size := a.baseReserve()/2 + a.checkpointReserveLocked()
 	// If no space is freed, the caller's write reports the full disk.
-	_ = a.forEachWritableDisk(func(m *memberDisk) error { return m.shrinkFile(path.Join(m.dir, reservedSpaceFile), size) })
+	_ = a.forEachWritableDisk(func(disk *memberDisk) error {
+		return disk.shrinkFile(path.Join(disk.dir, reservedSpaceFile), size)
+	})
 }
 
 // shrinkFile truncates a file on the disk, if it exists and is longer than size.
 func (m *memberDisk) shrinkFile(name string, size int64) error {
-	f, err := m.fs.OpenWrite(name)
+	file, err := m.fs.OpenWrite(name)
 	if isNotExist(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	have, err := f.Size()
-	if err == nil && have > size {
-		err = f.Truncate(size)
+
+	oldSize, err := file.Size()
+	if err == nil && oldSize > size {
+		err = file.Truncate(size)
 	}
-	return errors.Join(err, f.Close())
+	return errors.Join(err, file.Close())
 }
 
 // deleteReservedSpaceFilesLocked deletes each disk's placeholder file, so that the metadata log can
 // still record file deletions when the array is full.
 func (a *Array) deleteReservedSpaceFilesLocked() {
 	a.reserved.Store(0)
-	_ = a.forEachWritableDisk(func(m *memberDisk) error { // ignore disk-full errors: they do not prevent deleting files
-		if err := m.fs.Remove(path.Join(m.dir, reservedSpaceFile)); err != nil && !isNotExist(err) {
+	// Ignore disk-full errors: they do not prevent deleting files.
+	_ = a.forEachWritableDisk(func(disk *memberDisk) error {
+		if err := disk.fs.Remove(path.Join(disk.dir, reservedSpaceFile)); err != nil && !isNotExist(err) {
 			return err
 		}
 		return nil
@@ -423,8 +444,8 @@ func (a *Array) deleteReservedSpaceFilesLocked() {
 }
 
 func (m *memberDisk) removeStripeUnitFiles(fileID uint64) error {
-	for slots := range 2 {
-		if err := m.fs.Remove(stripeUnitPath(m.dir, fileID, slots)); err != nil && !isNotExist(err) {
+	for fileKind := range 2 {
+		if err := m.fs.Remove(stripeUnitPath(m.dir, fileID, fileKind)); err != nil && !isNotExist(err) {
 			return err
 		}
 	}

@@ -81,7 +81,13 @@ func (m *memberDisk) failureCause() error {
 func (m *memberDisk) superblockEntry() diskEntry {
 	m.mu.Lock() // see markDiskFailed
 	defer m.mu.Unlock()
-	return diskEntry{id: m.id, dir: m.dir, state: State(m.state.Load()), firstNewID: m.firstNewID.Load(), rebuiltID: m.rebuiltID.Load()}
+	return diskEntry{
+		id:         m.id,
+		dir:        m.dir,
+		state:      State(m.state.Load()),
+		firstNewID: m.firstNewID.Load(),
+		rebuiltID:  m.rebuiltID.Load(),
+	}
 }
 
 func stripeUnitDir(dir string, fileID uint64) string {
@@ -106,9 +112,11 @@ func (m *memberDisk) createStripeUnitDirIfMissing(fileID uint64) error {
 	if exists {
 		return nil
 	}
+
 	if err := m.fs.MkdirAll(dir); err != nil {
 		return err
 	}
+
 	m.mu.Lock()
 	if m.knownDirs == nil {
 		m.knownDirs = map[string]bool{}
@@ -136,36 +144,36 @@ func (m *memberDisk) checkPath() error {
 
 // failDisksWithChangedPaths stops using the disks that a restart would not find.
 func (a *Array) failDisksWithChangedPaths() {
-	for _, m := range a.memberDisks() {
-		if !m.isWritable() {
+	for _, disk := range a.memberDisks() {
+		if !disk.isWritable() {
 			continue
 		}
-		if err := m.checkPath(); err != nil && !errors.Is(err, fs.ErrClosed) {
-			_ = a.markDiskFailed(m, err) // fails only for a shortage of resources
+		if err := disk.checkPath(); err != nil && !errors.Is(err, fs.ErrClosed) {
+			_ = a.markDiskFailed(disk, err) // fails only for a shortage of resources
 		}
 	}
 }
 
 // verifySuperblock returns an error if the disk's superblock can be neither read nor repaired. After
 // an I/O error, this shows whether the whole disk is gone or only a sector is bad.
-func (a *Array) verifySuperblock(m *memberDisk) error {
-	if err := m.checkPath(); err != nil {
+func (a *Array) verifySuperblock(disk *memberDisk) error {
+	if err := disk.checkPath(); err != nil {
 		return err
 	}
 
-	s, isCorrupt, err := readSuperblock(m.fs, m.dir)
-	if isCorrupt && m.isWritable() {
-		if err := m.rewriteSuperblock(); err != nil {
+	super, isCorrupt, err := readSuperblock(disk.fs, disk.dir)
+	if isCorrupt && disk.isWritable() {
+		if err := disk.rewriteSuperblock(); err != nil {
 			return err
 		}
-		a.emitEvent(Event{Kind: MetadataCorrupt, Dir: m.dir, Err: err})
-		s, _, err = readSuperblock(m.fs, m.dir)
+		a.emitEvent(Event{Kind: MetadataCorrupt, Dir: disk.dir, Err: err})
+		super, _, err = readSuperblock(disk.fs, disk.dir)
 	}
 	if err != nil {
-		return fmt.Errorf("array: %s: %w", m.dir, err)
+		return fmt.Errorf("array: %s: %w", disk.dir, err)
 	}
-	if s.self != m.id {
-		return fmt.Errorf("array: %s now holds a different disk of the array", m.dir)
+	if super.self != disk.id {
+		return fmt.Errorf("array: %s now holds a different disk of the array", disk.dir)
 	}
 	return nil
 }
@@ -191,12 +199,14 @@ func (m *memberDisk) rewriteSuperblock() error {
 func (m *memberDisk) close() {
 	done := make(chan struct{})
 	defer close(done)
+
 	m.mu.Lock()
 	log, lock := m.log, m.lock
 	m.log, m.lock = nil, nil
 	previous := m.closed
 	m.closed = done
 	m.mu.Unlock()
+
 	if previous != nil {
 		<-previous
 	}
@@ -223,66 +233,70 @@ func (a *Array) memberDisks() []*memberDisk { return *a.disks.Load() }
 //
 // The failure is recorded in memory only, because callers hold locks. It is written to the
 // superblocks before any later write is acknowledged.
-func (a *Array) markDiskFailed(m *memberDisk, err error) error {
+func (a *Array) markDiskFailed(disk *memberDisk, err error) error {
 	if isOutOfResources(err) {
 		return err
 	}
-	m.mu.Lock()
-	was := State(m.state.Load())
-	if was != Failed {
-		m.err = err
+
+	disk.mu.Lock()
+	oldState := State(disk.state.Load())
+	if oldState != Failed {
+		disk.err = err
 		// The flag comes first, so that it is set by the time that a write skips the disk. If a flush
 		// clears it in between, superblockEntry waits for the new state.
 		a.superblocksStale.Store(true)
-		m.state.Store(uint32(Failed))
+		disk.state.Store(uint32(Failed))
 	}
-	m.mu.Unlock()
-	if was != Failed {
-		a.emitEvent(Event{Kind: MemberFailed, Dir: m.dir, Err: err})
-		a.rebuild.runInBackground(func() { a.closeFailedDisk(m) })
+	disk.mu.Unlock()
+
+	if oldState != Failed {
+		a.emitEvent(Event{Kind: MemberFailed, Dir: disk.dir, Err: err})
+		a.rebuild.runInBackground(func() { a.closeFailedDisk(disk) })
 		a.rebuild.scheduleSpareActivation()
 	}
 	return nil
 }
 
 // closeFailedDisk closes every file on a failed disk, so that it can be unmounted.
-func (a *Array) closeFailedDisk(m *memberDisk) {
+func (a *Array) closeFailedDisk(disk *memberDisk) {
 	var open []*fileState
 	a.mu.Lock()
-	for _, n := range a.tree.files {
-		if n.state != nil {
-			open = append(open, n.state)
+	for _, file := range a.tree.files {
+		if file.state != nil {
+			open = append(open, file.state)
 		}
 	}
 	a.mu.Unlock()
+
 	for _, state := range open {
-		c := &state.unitFiles[m.diskIndex]
-		c.mu.Lock()
-		if c.m == m {
-			c.close()
+		files := &state.unitFiles[disk.diskIndex]
+		files.mu.Lock()
+		if files.disk == disk {
+			files.close()
 		}
-		c.mu.Unlock()
+		files.mu.Unlock()
 	}
-	m.close()
+
+	disk.close()
 }
 
 // checkAtMostOneDiskLost returns an error wrapping ErrLost if more than one disk is not active. A
 // rebuilding disk counts as missing, because it lacks old files and cannot help to reconstruct
 // them.
 func (a *Array) checkAtMostOneDiskLost() error {
-	var first *memberDisk
-	for _, m := range a.memberDisks() {
-		if m.hasState(Active) {
+	var firstLost *memberDisk
+	for _, disk := range a.memberDisks() {
+		if disk.hasState(Active) {
 			continue
 		}
-		if first != nil {
-			err := errors.Join(first.failureCause(), m.failureCause())
+		if firstLost != nil {
+			err := errors.Join(firstLost.failureCause(), disk.failureCause())
 			if err == nil {
 				err = syscall.EIO
 			}
-			return fmt.Errorf("%w: %s and %s: %w", ErrLost, first.dir, m.dir, err)
+			return fmt.Errorf("%w: %s and %s: %w", ErrLost, firstLost.dir, disk.dir, err)
 		}
-		first = m
+		firstLost = disk
 	}
 	return nil
 }
@@ -312,9 +326,9 @@ func (a *Array) persistDiskFailuresLocked() error {
 // is marked as failed and the caller must repeat the call to record this. It requires Array.logMu.
 func (a *Array) writeSuperblocksLocked(membershipChanges uint64) error {
 	a.events.Store(membershipChanges)
-	set := a.memberDisks()
-	table := a.superblockDiskEntries(set)
-	write := func() error { return a.writeDiskTableLocked(set, table) }
+	disks := a.memberDisks()
+	table := a.superblockDiskEntries(disks)
+	write := func() error { return a.writeDiskTableLocked(disks, table) }
 	if write() != nil {
 		return a.retryUsingReserveLocked(write) // or a full array could not even log a deletion
 	}
@@ -323,13 +337,13 @@ func (a *Array) writeSuperblocksLocked(membershipChanges uint64) error {
 
 // writeDiskTableLocked writes superblocks with the given table. It fails only for a shortage of
 // resources, and requires Array.logMu.
-func (a *Array) writeDiskTableLocked(set []*memberDisk, table []diskEntry) error {
-	for _, m := range set {
-		if !m.isWritable() {
+func (a *Array) writeDiskTableLocked(disks []*memberDisk, table []diskEntry) error {
+	for _, disk := range disks {
+		if !disk.isWritable() {
 			continue
 		}
-		if err := m.updateSuperblock(a.newSuperblock(m, table)); err != nil {
-			if err := a.markDiskFailed(m, err); err != nil {
+		if err := disk.updateSuperblock(a.newSuperblock(disk, table)); err != nil {
+			if err := a.markDiskFailed(disk, err); err != nil {
 				return err
 			}
 		}
@@ -339,17 +353,17 @@ func (a *Array) writeDiskTableLocked(set []*memberDisk, table []diskEntry) error
 
 func (a *Array) superblockDiskEntries(disks []*memberDisk) []diskEntry {
 	table := make([]diskEntry, len(disks))
-	for i, m := range disks {
-		table[i] = m.superblockEntry()
+	for i, disk := range disks {
+		table[i] = disk.superblockEntry()
 	}
 	return table
 }
 
-func (a *Array) newSuperblock(m *memberDisk, table []diskEntry) *superblock {
+func (a *Array) newSuperblock(disk *memberDisk, table []diskEntry) *superblock {
 	return &superblock{
 		array:     a.id,
-		self:      m.id,
-		diskIndex: m.diskIndex,
+		self:      disk.id,
+		diskIndex: disk.diskIndex,
 		unit:      a.geo.Unit,
 		events:    a.events.Load(),
 		table:     table,
@@ -359,24 +373,25 @@ func (a *Array) newSuperblock(m *memberDisk, table []diskEntry) *superblock {
 
 // forEachWritableDisk calls do for all writable disks in parallel. If do fails, that disk is marked
 // as failed; only a shortage of resources is returned to the caller.
-func (a *Array) forEachWritableDisk(do func(m *memberDisk) error) error {
+func (a *Array) forEachWritableDisk(do func(disk *memberDisk) error) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	var full error
-	for _, m := range a.memberDisks() {
-		if !m.isWritable() {
+	var shortage error
+	for _, disk := range a.memberDisks() {
+		if !disk.isWritable() {
 			continue
 		}
 		wg.Go(func() {
-			if err := do(m); err != nil {
-				if err := a.markDiskFailed(m, err); err != nil {
+			if err := do(disk); err != nil {
+				if err := a.markDiskFailed(disk, err); err != nil {
 					mu.Lock()
-					full = err
+					shortage = err
 					mu.Unlock()
 				}
 			}
 		})
 	}
+
 	wg.Wait()
-	return full
+	return shortage
 }

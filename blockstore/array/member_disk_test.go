@@ -1191,9 +1191,9 @@ func TestSyncOfOneDiskDoesNotForgetARunningWrite(t *testing.T) {
 		mustWriteAt(t, file, newContents[:8192], 0)
 		synctest.Wait()
 		go func() {
-			file.w.io.Lock()
-			defer file.w.io.Unlock()
-			assert.NoError(t, f.memberDisks()[1].syncStripeUnitsLocked(heldFile{file.n, file.w}))
+			file.state.io.Lock()
+			defer file.state.io.Unlock()
+			assert.NoError(t, f.memberDisks()[1].syncStripeUnitsLocked(heldFile{file.inode, file.state}))
 		}()
 		synctest.Wait()
 		close(gate)

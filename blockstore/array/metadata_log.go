@@ -71,24 +71,24 @@ func parseLogFileGeneration(name string) (uint64, bool) {
 	if !ok {
 		return 0, false
 	}
-	g, err := strconv.ParseUint(digits, 10, 64)
-	return g, err == nil
+	gen, err := strconv.ParseUint(digits, 10, 64)
+	return gen, err == nil
 }
 
 // encodeCheckpoint encodes the whole directory tree as log records. Every metadata log file starts
 // with such a checkpoint.
 func (t *dirTree) encodeCheckpoint(arrayID uuid, seq, gen uint64) []byte {
 	out := make([]byte, batchHeaderSize, 64<<10)
-	start := 0
-	t.emitCheckpointRecords(func(r *logRecord) {
-		out = r.appendTo(out)
-		if len(out)-start > checkpointBatchSize {
-			writeLogBatchHeader(out[start:], arrayID, seq, gen, batchCheckpointPart)
-			start = len(out)
+	batchStart := 0
+	t.emitCheckpointRecords(func(record *logRecord) {
+		out = record.appendTo(out)
+		if len(out)-batchStart > checkpointBatchSize {
+			writeLogBatchHeader(out[batchStart:], arrayID, seq, gen, batchCheckpointPart)
+			batchStart = len(out)
 			out = append(out, make([]byte, batchHeaderSize)...)
 		}
 	})
-	writeLogBatchHeader(out[start:], arrayID, seq, gen, batchCheckpointEnd)
+	writeLogBatchHeader(out[batchStart:], arrayID, seq, gen, batchCheckpointEnd)
 	return out
 }
 
@@ -96,37 +96,41 @@ func (t *dirTree) encodeCheckpoint(arrayID uuid, seq, gen uint64) []byte {
 // the given checkpoint.
 func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error {
 	name := metadataLogPath(m.dir, gen)
-	f, err := m.fs.Create(name)
+	file, err := m.fs.Create(name)
 	if errors.Is(err, fs.ErrExist) {
 		// Remove the log file that an earlier, failed checkpoint left behind.
 		if err = m.fs.Remove(name); err == nil {
-			f, err = m.fs.Create(name)
+			file, err = m.fs.Create(name)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if _, err := f.WriteAt(checkpoint, 0); err != nil {
+
+	if _, err := file.WriteAt(checkpoint, 0); err != nil {
 		// On a full disk, the incomplete file would take the space that the next attempt needs.
-		_, _ = f.Close(), m.fs.Remove(name) // ignore these errors in favor of the earlier one
+		_, _ = file.Close(), m.fs.Remove(name) // ignore these errors in favor of the earlier one
 		return err
 	}
-	if err = f.Sync(); err == nil {
+	if err = file.Sync(); err == nil {
 		err = m.fs.SyncDir(path.Join(m.dir, metaDir))
 	}
 	if err != nil {
-		_ = f.Close() // ignore the close error in favor of the earlier one
+		_ = file.Close() // ignore the close error in favor of the earlier one
 		return err
 	}
+
 	m.logEnd = int64(len(checkpoint))
 	m.logSize = m.logEnd
+
+	// Switch to the new file, and close whichever file is left over.
 	m.mu.Lock()
 	if !m.hasState(Failed) { // or closeFailedDisk may have missed the file
-		m.log, f = f, m.log
+		m.log, file = file, m.log
 	}
 	m.mu.Unlock()
-	if f != nil {
-		_ = f.Close() // ignore the close error: this log is no longer needed
+	if file != nil {
+		_ = file.Close() // ignore the close error: this log is no longer needed
 	}
 	return nil
 }
@@ -137,7 +141,7 @@ func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error 
 //
 // After a crash, two disks may differ by the last batch, which was then never acknowledged. The
 // next startup uses the longer log.
-func (m *memberDisk) appendToMetadataLog(b []byte, padding int64) error {
+func (m *memberDisk) appendToMetadataLog(batch []byte, padding int64) error {
 	if err := m.checkPath(); err != nil {
 		return err
 	}
@@ -147,13 +151,15 @@ func (m *memberDisk) appendToMetadataLog(b []byte, padding int64) error {
 	if log == nil {
 		return io.ErrClosedPipe
 	}
-	if _, err := log.WriteAt(b, m.logEnd); err != nil {
-		if len(findBadEdgeSectors(log, m.logEnd, len(b))) > 0 {
+
+	if _, err := log.WriteAt(batch, m.logEnd); err != nil {
+		if len(findBadEdgeSectors(log, m.logEnd, len(batch))) > 0 {
 			return errBadSector
 		}
 		return err
 	}
-	if end := m.logEnd + int64(len(b)); end > m.logSize {
+
+	if end := m.logEnd + int64(len(batch)); end > m.logSize {
 		err := vfs.ZeroFill(log, end, padding)
 		if err == nil {
 			m.logSize = end + padding
@@ -171,9 +177,11 @@ func (m *memberDisk) removeOldMetadataLogs(keepGen uint64) error {
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		if g, ok := parseLogFileGeneration(e.Name); ok && g != keepGen {
-			if err := m.fs.Remove(path.Join(m.dir, metaDir, e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+
+	for _, entry := range entries {
+		if gen, ok := parseLogFileGeneration(entry.Name); ok && gen != keepGen {
+			err := m.fs.Remove(path.Join(m.dir, metaDir, entry.Name))
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}

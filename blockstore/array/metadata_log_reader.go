@@ -54,7 +54,9 @@ type logBatch struct {
 //
 // If a power failure left the newest file with an incomplete checkpoint, the previous generation
 // still exists and is used.
-func findNewestMetadataLog(fsys vfs.FS, dir string, arrayID uuid) (newest *diskLog, highestGen uint64, err error) {
+func findNewestMetadataLog(
+	fsys vfs.FS, dir string, arrayID uuid,
+) (newest *diskLog, highestGen uint64, err error) {
 	entries, err := fsys.ReadDir(path.Join(dir, metaDir))
 	if err != nil {
 		return nil, 0, err
@@ -141,7 +143,8 @@ func (l *diskLog) readBatch(reader *bufio.Reader, records io.Writer) (logBatch, 
 		return logBatch{}, convertEOFToInvalidBatch(err)
 	}
 	length := binary.BigEndian.Uint32(header[4:])
-	if string(header[:4]) != batchMagic || length > maxBatchSize || binary.BigEndian.Uint64(header[16:]) != l.gen {
+	gen := binary.BigEndian.Uint64(header[16:])
+	if string(header[:4]) != batchMagic || length > maxBatchSize || gen != l.gen {
 		return logBatch{}, errInvalidBatch
 	}
 
@@ -219,7 +222,8 @@ func (l *diskLog) replay() (*dirTree, error) {
 	}
 
 	if batch.seq != l.seq {
-		return nil, fmt.Errorf("array: %s ended at batch %d, but now ends at batch %d", l.path, l.seq, batch.seq)
+		return nil, fmt.Errorf("array: %s ended at batch %d, but now ends at batch %d",
+			l.path, l.seq, batch.seq)
 	}
 	return tree, nil
 }

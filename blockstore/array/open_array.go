@@ -26,14 +26,25 @@ const degradedStartCountIncrement = 1000
 // Open opens an array, or creates one if all its directories are missing or empty, and resumes any
 // rebuild. With one disk missing, stale or corrupt, it opens degraded. With more, or with a disk of
 // another array, it changes nothing and returns an error naming the directory.
-func Open(c Config) (*Array, error) {
-	if err := c.Validate(); err != nil {
+func Open(cfg Config) (*Array, error) {
+	if err := cfg.Validate(); err != nil {
 		return nil, configError{err}
 	}
-	a := &Array{cfg: c, writeSlots: make(chan struct{}, maxTotalWrites), logState: logState{checkpointAfter: defaultCheckpointThreshold},
-		namespace: namespace{tree: newDirTree(), unsynced: map[*inode]bool{}, locks: map[string]bool{}, subdirFiles: map[uint64]int{}}}
+
+	a := &Array{
+		cfg:        cfg,
+		writeSlots: make(chan struct{}, maxTotalWrites),
+		logState:   logState{checkpointAfter: defaultCheckpointThreshold},
+		namespace: namespace{
+			tree:        newDirTree(),
+			unsynced:    map[*inode]bool{},
+			locks:       map[string]bool{},
+			subdirFiles: map[uint64]int{},
+		},
+	}
 	a.rebuild.init(a)
 	a.fitLogBudgetToDisks(math.MaxInt64) // until their capacity is first asked for
+
 	err := a.assembleFromDisks()
 	if err != nil {
 		if a.disks.Load() != nil {
@@ -41,6 +52,7 @@ func Open(c Config) (*Array, error) {
 		}
 		return nil, err
 	}
+
 	a.rebuild.resumeRebuildOrActivateSpare()
 	return a, nil
 }
@@ -53,20 +65,20 @@ func Open(c Config) (*Array, error) {
 func (a *Array) assembleFromDisks() error {
 	dirInfos := a.inspectMemberAndSpareDirs()
 	var supers []*superblock
-	fresh := true
-	for _, x := range dirInfos {
-		if x.super == nil {
+	isFresh := true
+	for _, dir := range dirInfos {
+		if dir.super == nil {
 			continue
 		}
-		supers = append(supers, x.super)
-		fresh = fresh && x.super.events == 0
+		supers = append(supers, dir.super)
+		isFresh = isFresh && dir.super.events == 0
 	}
 
-	if fresh && a.cfg.MustExist {
+	if isFresh && a.cfg.MustExist {
 		return fmt.Errorf("array: the directories hold no array%s", describeUnusableDirs(dirInfos))
 	}
 	// Formatting never completed, so the array holds no data and can be formatted again.
-	if fresh {
+	if isFresh {
 		return a.format(dirInfos)
 	}
 
@@ -78,13 +90,15 @@ func (a *Array) assembleFromDisks() error {
 		return fmt.Errorf("array: %w%s", err, describeUnusableDirs(dirInfos))
 	}
 	if a.cfg.Unit != 0 && a.cfg.Unit != best.unit {
-		return configError{fmt.Errorf("array: the array's stripe unit is %d bytes, not %d", best.unit, a.cfg.Unit)}
+		return configError{fmt.Errorf("array: the array's stripe unit is %d bytes, not %d",
+			best.unit, a.cfg.Unit)}
 	}
 
 	a.id = best.array
 	a.events.Store(best.events)
 	a.logsTails.Store(best.logsTails)
 	a.setStripeGeometry(len(best.table), best.unit)
+
 	dirInfos = append(dirInfos, a.inspectUnlistedDirs(best, dirInfos)...)
 	a.inferCorruptSuperblocks(best, dirInfos)
 	if err := a.matchDirsToMemberDisks(best, dirInfos); err != nil {
@@ -106,11 +120,11 @@ func (a *Array) setStripeGeometry(numDisks int, unitSize int64) {
 // inspectMemberAndSpareDirs inspects all configured member and spare directories.
 func (a *Array) inspectMemberAndSpareDirs() []*dirInfo {
 	dirInfos := make([]*dirInfo, 0, len(a.cfg.Members)+len(a.cfg.Spares))
-	for _, m := range a.cfg.Members {
-		dirInfos = append(dirInfos, inspectDiskDir(a.cfg.memberDiskFileSystem(m), m, false))
+	for _, member := range a.cfg.Members {
+		dirInfos = append(dirInfos, inspectDiskDir(a.cfg.memberDiskFileSystem(member), member, false))
 	}
-	for _, m := range a.cfg.Spares {
-		dirInfos = append(dirInfos, inspectDiskDir(a.cfg.memberDiskFileSystem(m), m, true))
+	for _, member := range a.cfg.Spares {
+		dirInfos = append(dirInfos, inspectDiskDir(a.cfg.memberDiskFileSystem(member), member, true))
 	}
 	return dirInfos
 }
@@ -118,13 +132,17 @@ func (a *Array) inspectMemberAndSpareDirs() []*dirInfo {
 // inspectUnlistedDirs inspects the directories that have replaced a disk, but are not in the
 // configuration yet. It omits those that hold something else by now.
 func (a *Array) inspectUnlistedDirs(best *superblock, listed []*dirInfo) (unlisted []*dirInfo) {
-	for _, t := range best.table {
-		isListed := slices.ContainsFunc(listed, func(x *dirInfo) bool { return x.Dir == t.dir || x.diskID() == t.id })
+	for _, entry := range best.table {
+		isListed := slices.ContainsFunc(listed, func(dir *dirInfo) bool {
+			return dir.Dir == entry.dir || dir.diskID() == entry.id
+		})
 		if isListed || a.cfg.FS == nil {
 			continue
 		}
-		if x := inspectDiskDir(a.cfg.FS, Member{Dir: t.dir}, false); x.diskID() == t.id || x.hasCorruptSuperblock {
-			unlisted = append(unlisted, x)
+
+		dir := inspectDiskDir(a.cfg.FS, Member{Dir: entry.dir}, false)
+		if dir.diskID() == entry.id || dir.hasCorruptSuperblock {
+			unlisted = append(unlisted, dir)
 		}
 	}
 	return unlisted
@@ -134,23 +152,27 @@ func (a *Array) inspectUnlistedDirs(best *superblock, listed []*dirInfo) (unlist
 // array that does not have wantDisks disks, or if one is a copy of another.
 func checkDisksFromSameArray(dirInfos []*dirInfo, wantDisks int) error {
 	var first *dirInfo
-	for _, x := range dirInfos {
+	for _, dir := range dirInfos {
 		switch {
-		case x.super == nil:
+		case dir.super == nil:
 		case first == nil:
-			first = x
-		case x.super.array != first.super.array:
+			first = dir
+		case dir.super.array != first.super.array:
 			return fmt.Errorf("array: %s belongs to array %v, %s to array %v; "+
-				"check that every disk is mounted, and at the right path", first.Dir, first.super.array, x.Dir, x.super.array)
+				"check that every disk is mounted, and at the right path",
+				first.Dir, first.super.array, dir.Dir, dir.super.array)
 		}
-		if x.super != nil && len(x.super.table) != wantDisks {
+
+		if dir.super != nil && len(dir.super.table) != wantDisks {
 			return fmt.Errorf("array: %s belongs to an array of %d disks, but %d are configured; "+
 				"an array cannot grow or shrink, so list its own disks, and any other as a spare (spare=DIR) "+
-				"or in another volume", x.Dir, len(x.super.table), wantDisks)
+				"or in another volume", dir.Dir, len(dir.super.table), wantDisks)
 		}
-		for _, y := range dirInfos {
-			if x != y && x.super != nil && y.super != nil && x.super.self == y.super.self {
-				return fmt.Errorf("array: %s and %s are the same disk of the array: one is a copy", x.Dir, y.Dir)
+
+		for _, other := range dirInfos {
+			if dir != other && dir.super != nil && other.super != nil && dir.super.self == other.super.self {
+				return fmt.Errorf("array: %s and %s are the same disk of the array: one is a copy",
+					dir.Dir, other.Dir)
 			}
 		}
 	}
@@ -161,9 +183,9 @@ func checkDisksFromSameArray(dirInfos []*dirInfo, wantDisks int) error {
 // incomplete, so the next startup formats it again.
 func (a *Array) format(dirInfos []*dirInfo) error {
 	var errs []error
-	for _, x := range dirInfos {
-		if x.err != nil && !x.spare {
-			errs = append(errs, fmt.Errorf("array: %s: %w", x.Dir, x.err))
+	for _, dir := range dirInfos {
+		if dir.err != nil && !dir.spare {
+			errs = append(errs, fmt.Errorf("array: %s: %w", dir.Dir, dir.err))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -174,38 +196,40 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 	unit = cmp.Or(unit, raid.DefaultUnit)
 	rand.Read(a.id[:]) // crypto/rand.Read never fails
 	a.setStripeGeometry(len(a.cfg.Members), unit)
-	var set []*memberDisk
-	for i, x := range dirInfos {
-		if x.spare {
-			a.addHotSpare(x)
+
+	var disks []*memberDisk
+	for i, dir := range dirInfos {
+		if dir.spare {
+			a.addHotSpare(dir)
 			continue
 		}
-		m := &memberDisk{diskIndex: i, dir: x.Dir}
-		a.attachFileSystem(m, x)
-		rand.Read(m.id[:])
-		m.state.Store(uint32(Active))
-		set = append(set, m)
+		disk := &memberDisk{diskIndex: i, dir: dir.Dir}
+		a.attachFileSystem(disk, dir)
+		rand.Read(disk.id[:])
+		disk.state.Store(uint32(Active))
+		disks = append(disks, disk)
 	}
-	a.disks.Store(&set)
+	a.disks.Store(&disks)
 
-	for _, m := range set {
-		if err := m.createAndLockDir(); err != nil {
-			return fmt.Errorf("array: %s: %w", m.dir, err)
-		}
-	}
-	table := a.superblockDiskEntries(set)
-	for _, m := range set {
-		if err := m.updateSuperblock(a.newSuperblock(m, table)); err != nil {
-			return fmt.Errorf("array: %s: %w", m.dir, err)
+	for _, disk := range disks {
+		if err := disk.createAndLockDir(); err != nil {
+			return fmt.Errorf("array: %s: %w", disk.dir, err)
 		}
 	}
 
-	for _, m := range set {
-		_, top, err := findNewestMetadataLog(m.fs, m.dir, a.id)
-		if err != nil && top == 0 {
+	table := a.superblockDiskEntries(disks)
+	for _, disk := range disks {
+		if err := disk.updateSuperblock(a.newSuperblock(disk, table)); err != nil {
+			return fmt.Errorf("array: %s: %w", disk.dir, err)
+		}
+	}
+
+	for _, disk := range disks {
+		_, highestGen, err := findNewestMetadataLog(disk.fs, disk.dir, a.id)
+		if err != nil && highestGen == 0 {
 			continue // a new disk has no log yet
 		}
-		a.gen = max(a.gen, top)
+		a.gen = max(a.gen, highestGen)
 	}
 
 	a.logMu.Lock()
@@ -231,13 +255,15 @@ func (m *memberDisk) createAndLockDir() error {
 	if err != nil {
 		return err
 	}
+
 	// A disk may have been mounted since the directory was inspected.
-	now := inspectDiskDir(root, Member{Dir: m.dir}, false)
-	isSameDisk := now.err == nil && now.diskID() == m.inspected.diskID()
-	isStillCorrupt := now.hasCorruptSuperblock && m.inspected.hasCorruptSuperblock
+	current := inspectDiskDir(root, Member{Dir: m.dir}, false)
+	isSameDisk := current.err == nil && current.diskID() == m.inspected.diskID()
+	isStillCorrupt := current.hasCorruptSuperblock && m.inspected.hasCorruptSuperblock
 	if !isSameDisk && !isStillCorrupt {
-		return errors.Join(cmp.Or(now.err, vfs.ErrPathChanged), root.Close())
+		return errors.Join(cmp.Or(current.err, vfs.ErrPathChanged), root.Close())
 	}
+
 	lock, err := vfs.LockRoot(root, path.Join(m.dir, lockFile))
 	if err != nil {
 		return err
@@ -245,8 +271,9 @@ func (m *memberDisk) createAndLockDir() error {
 	m.mu.Lock()
 	m.lock = lock
 	m.mu.Unlock()
-	for _, d := range []string{metaDir, objectDir} {
-		if err := m.fs.MkdirAll(path.Join(m.dir, d)); err != nil {
+
+	for _, subdir := range []string{metaDir, objectDir} {
+		if err := m.fs.MkdirAll(path.Join(m.dir, subdir)); err != nil {
 			return err
 		}
 	}
@@ -265,49 +292,53 @@ func (m *memberDisk) createAndLockDir() error {
 //	assigned:  disk 0 = /disk2    disk 1 missing     disk 2 = /disk1
 func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) error {
 	byID := map[uuid]*dirInfo{}
-	for _, x := range dirInfos {
-		if x.super != nil {
-			byID[x.super.self] = x
+	for _, dir := range dirInfos {
+		if dir.super != nil {
+			byID[dir.super.self] = dir
 		}
 	}
 
-	var set []*memberDisk
-	for p, t := range best.table {
-		m := &memberDisk{diskIndex: p, id: t.id, dir: t.dir}
-		m.state.Store(uint32(t.state))
-		m.firstNewID.Store(t.firstNewID)
-		m.rebuiltID.Store(t.rebuiltID)
-		x := byID[t.id]
-		if x == nil {
-			m.dir = choosePathOfMissingDisk(t.dir, best, dirInfos)
+	var disks []*memberDisk
+	for diskIndex, entry := range best.table {
+		disk := &memberDisk{diskIndex: diskIndex, id: entry.id, dir: entry.dir}
+		disk.state.Store(uint32(entry.state))
+		disk.firstNewID.Store(entry.firstNewID)
+		disk.rebuiltID.Store(entry.rebuiltID)
+		dir := byID[entry.id]
+		if dir == nil {
+			disk.dir = choosePathOfMissingDisk(entry.dir, best, dirInfos)
 		}
-		delete(byID, t.id)
+		delete(byID, entry.id)
 
 		// Complete a membership change that a crash has interrupted. Otherwise, losing the disks
 		// that record it would undo it, or make the array look as if it had never been created.
-		if x != nil && t.state != Failed && !haveSameMemberDisks(best, x.super) {
+		if dir != nil && entry.state != Failed && !haveSameMemberDisks(best, dir.super) {
 			a.superblocksStale.Store(true)
 		}
-		if err := a.assignDirToDisk(m, x, dirInfos); err != nil {
+		if err := a.assignDirToDisk(disk, dir, dirInfos); err != nil {
 			return err
 		}
-		if m.hasState(Failed) {
-			m.returned = a.findReturnedDisk(m, dirInfos)
+		if disk.hasState(Failed) {
+			disk.returned = a.findReturnedDisk(disk, dirInfos)
 		}
-		set = append(set, m)
+		disks = append(disks, disk)
 	}
-	a.disks.Store(&set)
+	a.disks.Store(&disks)
 
 	// The remaining directories are former member disks that have since been replaced.
-	for _, x := range byID {
-		a.emitEvent(Event{Kind: MemberStale, Dir: x.Dir, Err: errors.New("another directory has replaced it")})
+	for _, dir := range byID {
+		a.emitEvent(Event{
+			Kind: MemberStale,
+			Dir:  dir.Dir,
+			Err:  errors.New("another directory has replaced it"),
+		})
 	}
-	for _, x := range dirInfos {
-		a.addHotSpare(x)
+	for _, dir := range dirInfos {
+		a.addHotSpare(dir)
 	}
 
 	if err := a.checkAtMostOneDiskLost(); err != nil {
-		if n := a.countMembers(Active); n < len(set)-1 {
+		if active := a.countMembers(Active); active < len(disks)-1 {
 			return fmt.Errorf("%w%s", err, describeUnusableDirs(dirInfos))
 		}
 	}
@@ -316,20 +347,21 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 
 // choosePathOfMissingDisk returns the path that names a missing disk. That is its last one, unless
 // device names have shifted and another disk is there now. Then it is the one that is left over.
-func choosePathOfMissingDisk(last string, best *superblock, dirInfos []*dirInfo) string {
+func choosePathOfMissingDisk(lastPath string, best *superblock, dirInfos []*dirInfo) string {
 	isTaken, leftOver := false, ""
-	for _, x := range dirInfos {
+	for _, dir := range dirInfos {
 		switch {
-		case best.findDisk(x.diskID()) != nil:
-			isTaken = isTaken || x.Dir == last
-		case leftOver == "" || (x.empty && !x.spare):
-			leftOver = x.Dir
+		case best.findDisk(dir.diskID()) != nil:
+			isTaken = isTaken || dir.Dir == lastPath
+		case leftOver == "" || (dir.empty && !dir.spare):
+			leftOver = dir.Dir
 		}
 	}
+
 	if isTaken {
 		return leftOver
 	}
-	return last
+	return lastPath
 }
 
 // addHotSpare registers an inspected directory as a hot spare if it is configured as one and empty.
@@ -344,42 +376,45 @@ func (a *Array) addHotSpare(dir *dirInfo) {
 
 // assignDirToDisk binds a directory to a member disk, or marks the disk as failed if it has no
 // directory.
-func (a *Array) assignDirToDisk(m *memberDisk, dir *dirInfo, dirInfos []*dirInfo) error {
-	if m.hasState(Failed) {
+func (a *Array) assignDirToDisk(disk *memberDisk, dir *dirInfo, dirInfos []*dirInfo) error {
+	if disk.hasState(Failed) {
 		if dir != nil {
-			m.dir = dir.Dir // its former path may now hold another disk
-			m.err = errors.New("it is stale: it failed earlier, and the array has changed since")
-			a.emitEvent(Event{Kind: MemberStale, Dir: dir.Dir, Err: m.err})
+			disk.dir = dir.Dir // its former path may now hold another disk
+			disk.err = errors.New("it is stale: it failed earlier, and the array has changed since")
+			a.emitEvent(Event{Kind: MemberStale, Dir: dir.Dir, Err: disk.err})
 		}
 		return nil
 	}
+
 	if dir == nil {
-		m.err = fmt.Errorf("%s is missing", m.dir)
-		for _, y := range dirInfos {
-			if y.Dir == m.dir && y.err != nil {
-				m.err = y.err
+		disk.err = fmt.Errorf("%s is missing", disk.dir)
+		for _, other := range dirInfos {
+			if other.Dir == disk.dir && other.err != nil {
+				disk.err = other.err
 			}
 		}
-		m.state.Store(uint32(Failed))
+		disk.state.Store(uint32(Failed))
 		a.superblocksStale.Store(true)
-		a.emitEvent(Event{Kind: MemberMissing, Dir: m.dir, Err: m.err})
+		a.emitEvent(Event{Kind: MemberMissing, Dir: disk.dir, Err: disk.err})
 		return nil
 	}
-	if dir.super.diskIndex != m.diskIndex {
-		return fmt.Errorf("array: the superblock of %s says slot %d, but the other superblocks say %d", dir.Dir, dir.super.diskIndex, m.diskIndex)
+
+	if dir.super.diskIndex != disk.diskIndex {
+		return fmt.Errorf("array: the superblock of %s says slot %d, but the other superblocks say %d",
+			dir.Dir, dir.super.diskIndex, disk.diskIndex)
 	}
-	if dir.Dir != m.dir {
-		a.emitEvent(Event{Kind: MemberMoved, Dir: dir.Dir, Err: fmt.Errorf("it was %s", m.dir)})
+	if dir.Dir != disk.dir {
+		a.emitEvent(Event{Kind: MemberMoved, Dir: dir.Dir, Err: fmt.Errorf("it was %s", disk.dir)})
 		a.superblocksStale.Store(true)
 	}
-	m.dir = dir.Dir
-	a.attachFileSystem(m, dir)
+	disk.dir = dir.Dir
+	a.attachFileSystem(disk, dir)
 	return nil
 }
 
 func (a *Array) countMembers(s State) (n int) {
-	for _, m := range a.memberDisks() {
-		if m.hasState(s) {
+	for _, disk := range a.memberDisks() {
+		if disk.hasState(s) {
 			n++
 		}
 	}
@@ -389,16 +424,16 @@ func (a *Array) countMembers(s State) (n int) {
 // describeUnusableDirs returns text to append to an error message, saying why each unusable
 // directory cannot serve as a disk of the array.
 func describeUnusableDirs(dirInfos []*dirInfo) string {
-	var b strings.Builder
-	for _, x := range dirInfos {
+	var text strings.Builder
+	for _, dir := range dirInfos {
 		switch {
-		case x.err != nil:
-			fmt.Fprintf(&b, "; %s: %v", x.Dir, x.err)
-		case x.empty && !x.spare:
-			fmt.Fprintf(&b, "; %s is missing or empty", x.Dir)
+		case dir.err != nil:
+			fmt.Fprintf(&text, "; %s: %v", dir.Dir, dir.err)
+		case dir.empty && !dir.spare:
+			fmt.Fprintf(&text, "; %s is missing or empty", dir.Dir)
 		}
 	}
-	return b.String()
+	return text.String()
 }
 
 // recoverMetadataAndMount recovers the metadata and makes the array usable:
@@ -409,15 +444,15 @@ func describeUnusableDirs(dirInfos []*dirInfo) string {
 //  4. Start a new log generation on all disks.
 //  5. Delete the stripe units of files that are not in the tree.
 func (a *Array) recoverMetadataAndMount() error {
-	for _, m := range a.memberDisks() {
-		if !m.isWritable() {
+	for _, disk := range a.memberDisks() {
+		if !disk.isWritable() {
 			continue
 		}
-		if err := m.createAndLockDir(); err != nil {
+		if err := disk.createAndLockDir(); err != nil {
 			if errors.Is(err, vfs.ErrLocked) {
-				return fmt.Errorf("array: %s: %w", m.dir, err)
+				return fmt.Errorf("array: %s: %w", disk.dir, err)
 			}
-			if err := a.markDiskFailed(m, err); err != nil {
+			if err := a.markDiskFailed(disk, err); err != nil {
 				return err
 			}
 		}
@@ -435,6 +470,7 @@ func (a *Array) recoverMetadataAndMount() error {
 		}
 		a.events.Add(degradedStartCountIncrement)
 	}
+
 	err := a.startLogGenerationLocked()
 	if isOutOfResources(err) && a.forEachWritableDisk(a.removeUnusedMetadataLogs) == nil {
 		err = a.startLogGenerationLocked()
@@ -443,7 +479,8 @@ func (a *Array) recoverMetadataAndMount() error {
 		return err
 	}
 
-	_ = a.forEachWritableDisk(a.removeOrphanedStripeUnits) // ignore disk-full errors: they do not prevent deleting files
+	// Ignore disk-full errors: they do not prevent deleting files.
+	_ = a.forEachWritableDisk(a.removeOrphanedStripeUnits)
 	a.createReservedSpaceFilesLocked()
 	return a.persistDiskFailuresLocked()
 }
@@ -458,20 +495,23 @@ func (a *Array) startLogGenerationLocked() error {
 
 // removeUnusedMetadataLogs deletes all logs of a disk but the newest usable one. After a crash
 // during a checkpoint on a full disk, the second log occupies the reserved space.
-func (a *Array) removeUnusedMetadataLogs(m *memberDisk) error {
-	newest, _, err := findNewestMetadataLog(m.fs, m.dir, a.id)
+func (a *Array) removeUnusedMetadataLogs(disk *memberDisk) error {
+	newest, _, err := findNewestMetadataLog(disk.fs, disk.dir, a.id)
 	if err != nil {
 		return err
 	}
-	f, err := m.fs.OpenWrite(metadataLogPath(m.dir, newest.gen))
+
+	file, err := disk.fs.OpenWrite(metadataLogPath(disk.dir, newest.gen))
 	if err != nil {
 		return err
 	}
 	// A killed process may have left the log unsynced.
-	if err := errors.Join(f.Sync(), f.Close(), m.fs.SyncDir(path.Join(m.dir, metaDir))); err != nil {
+	err = errors.Join(file.Sync(), file.Close(), disk.fs.SyncDir(path.Join(disk.dir, metaDir)))
+	if err != nil {
 		return err
 	}
-	return m.removeOldMetadataLogs(newest.gen)
+
+	return disk.removeOldMetadataLogs(newest.gen)
 }
 
 // replayMostCompleteMetadataLog builds the directory tree from the disk whose log has the highest
@@ -482,27 +522,29 @@ func (a *Array) removeUnusedMetadataLogs(m *memberDisk) error {
 // log can differ from the others only by unacknowledged changes.
 func (a *Array) replayMostCompleteMetadataLog() error {
 	var longest []*diskLog // the logs with the highest sequence number
-	var corrupt error
+	var corruption error
 	var ends [MaxMembers]logEnd
-	for _, m := range a.memberDisks() {
-		if !m.isWritable() {
+	for _, disk := range a.memberDisks() {
+		if !disk.isWritable() {
 			continue
 		}
-		log, highestGen, err := findNewestMetadataLog(m.fs, m.dir, a.id)
+
+		log, highestGen, err := findNewestMetadataLog(disk.fs, disk.dir, a.id)
 		// The next metadata log file must be numbered higher than every existing one, usable or
 		// not.
 		a.gen = max(a.gen, highestGen)
-		ends[m.diskIndex].highestGen = highestGen
+		ends[disk.diskIndex].highestGen = highestGen
 		if err == nil && !log.hasGap {
-			ends[m.diskIndex].seq = log.seq
+			ends[disk.diskIndex].seq = log.seq
 		}
+
 		switch {
-		case !m.hasState(Active):
+		case !disk.hasState(Active):
 		case err != nil && highestGen > 0 && !isOutOfResources(err):
-			a.emitEvent(Event{Kind: MetadataCorrupt, Dir: m.dir, Err: err})
-			corrupt = errors.Join(corrupt, err)
+			a.emitEvent(Event{Kind: MetadataCorrupt, Dir: disk.dir, Err: err})
+			corruption = errors.Join(corruption, err)
 		case err != nil:
-			if err := a.markDiskFailed(m, err); err != nil {
+			if err := a.markDiskFailed(disk, err); err != nil {
 				return err
 			}
 		case longest == nil || log.seq > longest[0].seq:
@@ -513,24 +555,26 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 	}
 
 	if longest == nil {
-		return fmt.Errorf("%w: no disk has a log: %w", ErrLost, errors.Join(corrupt, a.checkAtMostOneDiskLost()))
+		return fmt.Errorf("%w: no disk has a log: %w",
+			ErrLost, errors.Join(corruption, a.checkAtMostOneDiskLost()))
 	}
+
 	best := longest[0]
 	a.failOutdatedDisks(best, ends[:])
-	t, err := replayAnyLog(longest)
+	tree, err := replayAnyLog(longest)
 	if err != nil {
 		return err
 	}
 
-	t.walk(t.root, "", func(name string, e *dirent) {
-		if !e.isDir() {
-			e.file.isQuarantined = a.isQuarantined(name)
+	tree.walk(tree.root, "", func(name string, entry *dirent) {
+		if !entry.isDir() {
+			entry.file.isQuarantined = a.isQuarantined(name)
 		}
 	})
-	for id := range t.files {
+	for id := range tree.files {
 		a.subdirFiles[id/filesPerSubdir]++
 	}
-	a.tree, a.seq = t, best.seq
+	a.tree, a.seq = tree, best.seq
 	return nil
 }
 
@@ -550,38 +594,41 @@ func replayAnyLog(logs []*diskLog) (tree *dirTree, err error) {
 // files whose creation was lost in a crash. It also syncs the directories of the remaining data.
 //
 // It is safe only while the disk receives no writes: at startup, or before it rejoins.
-func (a *Array) removeOrphanedStripeUnits(m *memberDisk) error {
-	dirs, err := m.fs.ReadDir(path.Join(m.dir, objectDir))
+func (a *Array) removeOrphanedStripeUnits(disk *memberDisk) error {
+	subdirs, err := disk.fs.ReadDir(path.Join(disk.dir, objectDir))
 	if err != nil {
 		return err
 	}
-	for _, d := range dirs {
-		dir := path.Join(m.dir, objectDir, d.Name)
-		entries, err := m.fs.ReadDir(dir)
+
+	for _, subdir := range subdirs {
+		dir := path.Join(disk.dir, objectDir, subdir.Name)
+		entries, err := disk.fs.ReadDir(dir)
 		if err != nil {
 			return err
 		}
-		left := len(entries)
-		for _, e := range entries {
-			id, err := strconv.ParseUint(strings.TrimSuffix(e.Name, ".s"), 16, 64)
+
+		remaining := len(entries)
+		for _, entry := range entries {
+			id, err := strconv.ParseUint(strings.TrimSuffix(entry.Name, ".s"), 16, 64)
 			if err != nil || a.hasFile(id) {
 				continue
 			}
-			if err := m.fs.Remove(path.Join(dir, e.Name)); err != nil {
+			if err := disk.fs.Remove(path.Join(dir, entry.Name)); err != nil {
 				return err
 			}
-			left--
+			remaining--
 		}
-		if left == 0 {
-			err = m.fs.Remove(dir)
+
+		if remaining == 0 {
+			err = disk.fs.Remove(dir)
 		} else {
-			err = m.fs.SyncDir(dir) // sync the directory: a killed process may have left it unsynced
+			err = disk.fs.SyncDir(dir) // sync the directory: a killed process may have left it unsynced
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return m.fs.SyncDir(path.Join(m.dir, objectDir))
+	return disk.fs.SyncDir(path.Join(disk.dir, objectDir))
 }
 
 func (a *Array) hasFile(id uint64) bool {

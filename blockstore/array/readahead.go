@@ -20,8 +20,8 @@ const (
 //	read so far   0 .. 256 KiB     only what was requested
 //	              from there on    the whole current group
 //	              a group later    one group ahead, then two, then three
-//	disk 0        [stripeGroup 4][stripeGroup 5][stripeGroup 6]      each disk reads its columns of the
-//	disk 1        [stripeGroup 4][stripeGroup 5][stripeGroup 6]      groups in order
+//	disk 0        [group 4][group 5][group 6]      each disk reads its columns of the
+//	disk 1        [group 4][group 5][group 6]      groups in order
 type readAhead struct {
 	mu   sync.Mutex
 	next int64 // end offset of the last read
@@ -35,10 +35,10 @@ type readAhead struct {
 
 // prefetch is a pending or completed background read of a few consecutive stripes.
 type prefetch struct {
-	g *stripeGroup
+	group *stripeGroup
 	// version is the file's change counter when the prefetch began; a later write makes it stale.
 	version uint64
-	infos   [maxRows]stripeReadResult
+	results [maxRows]stripeReadResult
 	// done is closed when the prefetch has finished reading.
 	done chan struct{}
 }
@@ -46,41 +46,48 @@ type prefetch struct {
 // readPrefetchedLocked serves a read from prefetched stripes, or returns false if they are missing
 // or stale. The caller must hold a read lock of fileState.mu.
 func (r *readAhead) readPrefetchedLocked(h *fileHandle, p []byte, off, fileSize int64) (done int, ok bool) {
-	a, w := h.a, h.w
-	gb := a.geo.StripeBytes() * int64(a.rows)
+	a, state := h.a, h.state
+	groupSize := a.geo.StripeBytes() * int64(a.rows)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if off == r.next {
 		r.run += int64(len(p))
 	} else {
 		r.run = int64(len(p))
 	}
 	r.next = off + int64(len(p))
+
 	// One read, however long, does not count as sequential access and starts no read-ahead.
 	inSequence := r.run > readAheadThreshold && r.run > int64(len(p))
 	end := fileSize
 	if !inSequence {
 		end = r.next
 	}
+
 	// Skip read-ahead for small random reads, and if buffered writes may be newer than the disk.
-	if !inSequence && int64(len(p)) < gb || len(w.groups) > 0 {
+	isSmallRandomRead := !inSequence && int64(len(p)) < groupSize
+	if isSmallRandomRead || len(state.groups) > 0 {
 		r.freeAllPrefetchedStripes(a)
 		return 0, false
 	}
+
 	for done < len(p) {
-		x := r.prefetchStripeGroupsLocked(h, off, end, fileSize)
-		if x == nil {
+		fetched := r.prefetchStripeGroupsLocked(h, off, end, fileSize)
+		if fetched == nil {
 			return 0, false
 		}
-		<-x.done
-		in := off - x.g.first*a.geo.StripeBytes()
-		row, at := int(in/a.geo.StripeBytes()), in%a.geo.StripeBytes()
-		if x.infos[row].err != nil {
+		<-fetched.done
+
+		offInGroup := off - fetched.group.first*a.geo.StripeBytes()
+		row, offInStripe := int(offInGroup/a.geo.StripeBytes()), offInGroup%a.geo.StripeBytes()
+		if fetched.results[row].err != nil {
 			return 0, false
 		}
-		a.recordBadUnit(stripeID{h.n.id, x.g.first + int64(row)}, &x.infos[row])
-		n := min(len(p)-done, int(a.geo.StripeBytes()-at))
-		a.copyFromStripe(x.g, h.n.id, row, at, p[done:done+n])
+		a.recordBadUnit(stripeID{h.inode.id, fetched.group.first + int64(row)}, &fetched.results[row])
+
+		n := min(len(p)-done, int(a.geo.StripeBytes()-offInStripe))
+		a.copyFromStripe(fetched.group, h.inode.id, row, offInStripe, p[done:done+n])
 		done, off = done+n, off+int64(n)
 	}
 	return done, true
@@ -89,23 +96,26 @@ func (r *readAhead) readPrefetchedLocked(h *fileHandle, p []byte, off, fileSize 
 // prefetchStripeGroupsLocked returns the prefetched stripes at off and starts reading further ones.
 // It returns nil if read-ahead memory is used up. It requires r.mu and a read lock of fileState.mu.
 func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, fileSize int64) *prefetch {
-	a, w := h.a, h.w
-	sb := a.geo.StripeBytes()
-	first := off / sb / int64(a.rows) * int64(a.rows)
+	a, state := h.a, h.state
+	stripeSize := a.geo.StripeBytes()
+	firstStripe := off / stripeSize / int64(a.rows) * int64(a.rows)
+
 	// Drop prefetched stripes that lie before the read offset, or that a later write has made
 	// stale.
 	retained := r.prefetches[:0]
-	for _, x := range r.prefetches {
-		if x.version != w.version || x.g.first != first+int64(len(retained))*int64(a.rows) {
-			a.freePrefetchedStripeGroup(x)
+	for _, fetch := range r.prefetches {
+		nextStripe := firstStripe + int64(len(retained))*int64(a.rows)
+		if fetch.version != state.version || fetch.group.first != nextStripe {
+			a.freePrefetchedStripeGroup(fetch)
 			continue
 		}
-		retained = append(retained, x)
+		retained = append(retained, fetch)
 	}
 	r.prefetches = retained
-	for i := range 1 + min(maxReadAheadGroups, r.run/(sb*int64(a.rows))) {
-		start := first + i*int64(a.rows)
-		if start*sb >= end {
+
+	for i := range 1 + min(maxReadAheadGroups, r.run/(stripeSize*int64(a.rows))) {
+		start := firstStripe + i*int64(a.rows)
+		if start*stripeSize >= end {
 			break
 		}
 		if int(i) < len(r.prefetches) {
@@ -115,16 +125,25 @@ func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, fileSize
 			a.prefetched.Add(-1)
 			break
 		}
-		x := &prefetch{g: a.newStripeGroup(start), version: w.version, done: make(chan struct{})}
-		v := fileView{slotMap: w.slotMap, size: fileSize, off: start * sb, end: min(fileSize, (start+int64(a.rows))*sb),
-			readParity: true, prevRead: r.last, thisRead: newDiskIOSequencer(a)}
-		r.last = v.thisRead
+
+		fetch := &prefetch{group: a.newStripeGroup(start), version: state.version, done: make(chan struct{})}
+		view := fileView{
+			slotMap:    state.slotMap,
+			size:       fileSize,
+			off:        start * stripeSize,
+			end:        min(fileSize, (start+int64(a.rows))*stripeSize),
+			readParity: true,
+			prevRead:   r.last,
+			thisRead:   newDiskIOSequencer(a),
+		}
+		r.last = view.thisRead
 		go func() {
-			defer close(x.done)
-			a.readAndVerifyStripes(h.n, w, x.g, 0, a.rows, v, &x.infos)
+			defer close(fetch.done)
+			a.readAndVerifyStripes(h.inode, state, fetch.group, 0, a.rows, view, &fetch.results)
 		}()
-		r.prefetches = append(r.prefetches, x)
+		r.prefetches = append(r.prefetches, fetch)
 	}
+
 	if len(r.prefetches) == 0 {
 		return nil
 	}
@@ -133,7 +152,7 @@ func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, fileSize
 
 func (a *Array) freePrefetchedStripeGroup(p *prefetch) {
 	<-p.done
-	a.freeStripeGroup(p.g)
+	a.freeStripeGroup(p.group)
 	a.prefetched.Add(-1)
 }
 

@@ -70,15 +70,17 @@ func (r *rebuilder) wait(ctx context.Context) error {
 		r.mu.Lock()
 		idle := r.idle
 		r.mu.Unlock()
+
 		select {
 		case <-idle:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+
 		r.mu.Lock()
-		same, err := idle == r.idle, r.lastErr
+		isLatest, err := idle == r.idle, r.lastErr
 		r.mu.Unlock()
-		if same {
+		if isLatest {
 			return err
 		}
 	}
@@ -90,18 +92,21 @@ func (r *rebuilder) resumeRebuildOrActivateSpare() {
 	r.a.mu.Lock()
 	r.sparesEnabled = true
 	r.a.mu.Unlock()
-	for _, m := range r.a.memberDisks() {
-		if m.hasState(Failed) {
-			r.a.closeFailedDisk(m) // it may have failed after Open locked it
+
+	for _, disk := range r.a.memberDisks() {
+		if disk.hasState(Failed) {
+			r.a.closeFailedDisk(disk) // it may have failed after Open locked it
 		}
 	}
+
 	// At most one disk is rebuilding, because Replace rejects a second.
-	for _, m := range r.a.memberDisks() {
-		if m.hasState(Rebuilding) {
-			r.startDiskRebuild(m)
+	for _, disk := range r.a.memberDisks() {
+		if disk.hasState(Rebuilding) {
+			r.startDiskRebuild(disk)
 			return
 		}
 	}
+
 	r.a.rejoinReturnedDisk()
 	r.activateSpare()
 }
@@ -111,9 +116,9 @@ func (r *rebuilder) activateSpare() {
 	a := r.a
 	for {
 		var failed *memberDisk
-		for _, m := range a.memberDisks() {
-			if m.hasState(Failed) {
-				failed = m
+		for _, disk := range a.memberDisks() {
+			if disk.hasState(Failed) {
+				failed = disk
 			}
 		}
 		if failed == nil || a.countMembers(Active) < a.geo.Members()-1 || r.ctx.Err() != nil {
@@ -161,7 +166,7 @@ func (r *rebuilder) runInBackgroundLocked(f func()) {
 }
 
 // startDiskRebuild starts or resumes the rebuild of a disk in the background.
-func (r *rebuilder) startDiskRebuild(m *memberDisk) {
+func (r *rebuilder) startDiskRebuild(disk *memberDisk) {
 	r.a.mu.Lock()
 	defer r.a.mu.Unlock()
 	if r.ctx.Err() != nil {
@@ -172,17 +177,17 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.startTime = time.Now()
-	r.status = dfs.ArrayRebuild{Dir: m.dir, Place: m.diskIndex, StartedMS: r.startTime.UnixMilli()}
+	r.status = dfs.ArrayRebuild{Dir: disk.dir, Place: disk.diskIndex, StartedMS: r.startTime.UnixMilli()}
 	idle := make(chan struct{})
 	r.idle = idle
 
 	r.wg.Add(1)
 	go func() {
 		defer r.wg.Done()
-		r.a.emitEvent(Event{Kind: RebuildStarted, Dir: m.dir})
-		err := r.rebuildAllFiles(m)
+		r.a.emitEvent(Event{Kind: RebuildStarted, Dir: disk.dir})
+		err := r.rebuildAllFiles(disk)
 		for isOutOfResources(err) && r.waitForFreeSpace(err) {
-			err = r.rebuildAllFiles(m)
+			err = r.rebuildAllFiles(disk)
 		}
 
 		r.mu.Lock()
@@ -197,9 +202,9 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 		r.mu.Unlock()
 
 		if err == nil {
-			r.a.emitEvent(Event{Kind: RebuildFinished, Dir: m.dir})
+			r.a.emitEvent(Event{Kind: RebuildFinished, Dir: disk.dir})
 		} else if r.ctx.Err() == nil {
-			r.a.emitEvent(Event{Kind: RebuildStopped, Dir: m.dir, Err: err})
+			r.a.emitEvent(Event{Kind: RebuildStopped, Dir: disk.dir, Err: err})
 			r.activateSpare()
 		}
 		close(idle)
@@ -218,13 +223,13 @@ func (r *rebuilder) waitForFreeSpace(cause error) bool {
 	return backoff.Sleep(r.ctx, diskFullRetryInterval) == nil
 }
 
-// rebuildAllFiles reconstructs every file's stripe units on the new disk m, in file ID order. Files
-// created during the rebuild are skipped, because they are written to m directly.
-func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
+// rebuildAllFiles reconstructs every file's stripe units on the new disk, in file ID order. Files
+// created during the rebuild are skipped, because they are written to that disk directly.
+func (r *rebuilder) rebuildAllFiles(disk *memberDisk) error {
 	a := r.a
 	var ids []uint64
-	total := a.estimateBytesOnDisk(m.diskIndex, func(id uint64) {
-		if id < m.firstNewID.Load() && id > m.rebuiltID.Load() {
+	total := a.estimateBytesOnDisk(disk.diskIndex, func(id uint64) {
+		if id < disk.firstNewID.Load() && id > disk.rebuiltID.Load() {
 			ids = append(ids, id)
 		}
 	})
@@ -239,10 +244,10 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 	r.mu.Unlock()
 
 	for len(ids) > 0 {
-		done, err := r.rebuildNextFiles(m, ids[:min(len(ids), rebuildSaveFiles)])
+		done, err := r.rebuildNextFiles(disk, ids[:min(len(ids), rebuildSaveFiles)])
 		ids = ids[done:]
 		// Files that needed the former log must not be rebuilt again once it is removed.
-		if err == nil && (len(ids) > 0 || len(m.filesToRepair) > 0) {
+		if err == nil && (len(ids) > 0 || len(disk.filesToRepair) > 0) {
 			err = a.saveRebuildProgress()
 		}
 		if err != nil {
@@ -250,22 +255,22 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 		}
 	}
 
-	if err := a.finishRebuild(m); err != nil {
+	if err := a.finishRebuild(disk); err != nil {
 		return err
 	}
-	a.repairFilesAfterRebuild(m)
+	a.repairFilesAfterRebuild(disk)
 	return nil
 }
 
 // rebuildNextFiles rebuilds files until it has written rebuildSaveBytes or meets an error, and then
-// syncs them together. It returns how many are durable on the new disk m.
-func (r *rebuilder) rebuildNextFiles(m *memberDisk, ids []uint64) (done int, err error) {
-	batch := unitFileBatch{m: m}
+// syncs them together. It returns how many are durable on the new disk.
+func (r *rebuilder) rebuildNextFiles(disk *memberDisk, ids []uint64) (done int, err error) {
+	batch := unitFileBatch{disk: disk}
 	defer batch.close()
 
 	limit := r.progress().Bytes + rebuildSaveBytes
 	for done < len(ids) && r.progress().Bytes < limit {
-		if err = r.a.rebuildFileOnNewDisk(r, m, ids[done], &batch); err != nil {
+		if err = r.a.rebuildFileOnNewDisk(r, disk, ids[done], &batch); err != nil {
 			break
 		}
 		done++
@@ -274,20 +279,20 @@ func (r *rebuilder) rebuildNextFiles(m *memberDisk, ids []uint64) (done int, err
 		r.mu.Unlock()
 	}
 
-	if done == 0 || (err != nil && m.hasState(Failed)) {
+	if done == 0 || (err != nil && disk.hasState(Failed)) {
 		return 0, err
 	}
 	if err := batch.sync(); err != nil {
-		return 0, r.a.failRebuild(m, err)
+		return 0, r.a.failRebuild(disk, err)
 	}
-	m.rebuiltID.Store(ids[done-1]) // not earlier, since any superblock write would save it
+	disk.rebuiltID.Store(ids[done-1]) // not earlier, since any superblock write would save it
 	return done, err
 }
 
-// failRebuild handles an I/O error of the new disk m, and returns the error that ends the attempt.
-func (a *Array) failRebuild(m *memberDisk, err error) error {
-	_ = a.markDiskFailed(m, err) // returns nil or err
-	return cmp.Or(m.failureCause(), a.checkCanRebuild(m), err)
+// failRebuild handles an I/O error of the new disk, and returns the error that ends the attempt.
+func (a *Array) failRebuild(disk *memberDisk, err error) error {
+	_ = a.markDiskFailed(disk, err) // returns nil or err
+	return cmp.Or(disk.failureCause(), a.checkCanRebuild(disk), err)
 }
 
 func (a *Array) saveRebuildProgress() error {
@@ -300,65 +305,68 @@ func (a *Array) saveRebuildProgress() error {
 }
 
 // finishRebuild makes a fully rebuilt disk active.
-func (a *Array) finishRebuild(m *memberDisk) error {
+func (a *Array) finishRebuild(disk *memberDisk) error {
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
 
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}
-	if err := a.checkCanRebuild(m); err != nil {
+	if err := a.checkCanRebuild(disk); err != nil {
 		return err
 	}
-	if err := m.removeFormerLog(); err != nil {
-		return a.failRebuild(m, err)
+	if err := disk.removeFormerLog(); err != nil {
+		return a.failRebuild(disk, err)
 	}
 
 	// Use compare-and-swap, so that a disk that has just failed is not made active.
-	m.state.CompareAndSwap(uint32(Rebuilding), uint32(Active))
-	if m.hasState(Failed) {
-		return m.failureCause()
+	disk.state.CompareAndSwap(uint32(Rebuilding), uint32(Active))
+	if disk.hasState(Failed) {
+		return disk.failureCause()
 	}
 	a.superblocksStale.Store(true)
 	return a.persistDiskFailuresLocked()
 }
 
-// rebuildFileOnNewDisk reconstructs one file's stripe units on the new disk m, and adds them to
-// batch. Concurrent writes to the file go to m directly.
+// rebuildFileOnNewDisk reconstructs one file's stripe units on the new disk, and adds them to
+// batch. Concurrent writes to the file go to that disk directly.
 //
 // It syncs a changed file. Otherwise a crash could revert the file to old stripes that the rebuild
 // skipped because they were being overwritten (TestDiskReplacementDuringOverwrite). If the sync
 // fails, it rebuilds those old stripes as well.
-func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64, batch *unitFileBatch) error {
-	n, w := a.acquireFileReference(fileID)
-	if n == nil {
+func (a *Array) rebuildFileOnNewDisk(
+	rebuild *rebuilder, disk *memberDisk, fileID uint64, batch *unitFileBatch,
+) error {
+	file, state := a.acquireFileReference(fileID)
+	if file == nil {
 		return a.flushMetadataLog() // the file was removed concurrently, and a crash must not restore it
 	}
-	defer func() { _ = a.dropFileReference(n, w) }() // ignore the error: the file's next sync tries again
+	// Ignore the error: the file's next sync tries again.
+	defer func() { _ = a.dropFileReference(file, state) }()
 
-	if err := a.rebuildStripes(b, m, n, w, a.writtenStripeLayoutLocked); err != nil {
+	if err := a.rebuildStripes(rebuild, disk, file, state, a.writtenStripeLayoutLocked); err != nil {
 		return err
 	}
-	if a.syncFileIfDirty(n, w) != nil { // no need to return this error: the file's writer gets it
+	if a.syncFileIfDirty(file, state) != nil { // no need to return this error: the file's writer gets it
 		if err := a.flushMetadataLog(); err != nil {
 			return err
 		}
-		if err := a.rebuildStripes(b, m, n, w, a.loggedStripeLayoutLocked); err != nil {
+		if err := a.rebuildStripes(rebuild, disk, file, state, a.loggedStripeLayoutLocked); err != nil {
 			return err
 		}
 	}
 
-	if err := batch.add(n, w); err != nil {
-		return a.failRebuild(m, err)
+	if err := batch.add(file, state); err != nil {
+		return a.failRebuild(disk, err)
 	}
 	return nil
 }
 
-// checkCanRebuild returns an error if the rebuild of disk m must stop, because m was replaced or a
+// checkCanRebuild returns an error if the rebuild of a disk must stop, because it was replaced or a
 // second disk has failed.
-func (a *Array) checkCanRebuild(m *memberDisk) error {
-	if a.memberDisks()[m.diskIndex] != m {
-		return fmt.Errorf("array: another directory has replaced %s", m.dir)
+func (a *Array) checkCanRebuild(disk *memberDisk) error {
+	if a.memberDisks()[disk.diskIndex] != disk {
+		return fmt.Errorf("array: another directory has replaced %s", disk.dir)
 	}
 	if a.countMembers(Active) < a.geo.Members()-1 {
 		return a.checkAtMostOneDiskLost()
@@ -369,51 +377,56 @@ func (a *Array) checkCanRebuild(m *memberDisk) error {
 // rebuildStripes rebuilds a file in batches, releasing the file's lock between batches so that
 // writes can proceed. Corrupt stripes are reported once per file and do not stop the rebuild.
 func (a *Array) rebuildStripes(
-	b *rebuilder, m *memberDisk, n *inode, state *fileState, layout stripeLayoutFunc,
+	rebuild *rebuilder, disk *memberDisk, file *inode, state *fileState, layout stripeLayoutFunc,
 ) error {
 	corrupt := false
 	for stripe := int64(0); ; stripe += rebuildBatchGroups * int64(a.rows) {
-		if err := b.ctx.Err(); err != nil {
+		if err := rebuild.ctx.Err(); err != nil {
 			return err
 		}
-		if err := a.checkCanRebuild(m); err != nil {
+		if err := a.checkCanRebuild(disk); err != nil {
 			return err
 		}
 
-		count, more, bad, err := a.rebuildNextStripesOfFile(n, state, m, layout, stripe)
+		written, more, hasCorruptStripe, err := a.rebuildNextStripesOfFile(file, state, disk, layout, stripe)
 		if err != nil {
 			return err
 		}
-		corrupt = corrupt || bad
+		corrupt = corrupt || hasCorruptStripe
 
-		b.mu.Lock()
-		b.status.Bytes += count
-		spent, done := time.Since(b.startTime), b.status.Bytes
-		b.mu.Unlock()
+		rebuild.mu.Lock()
+		rebuild.status.Bytes += written
+		elapsed, totalWritten := time.Since(rebuild.startTime), rebuild.status.Bytes
+		rebuild.mu.Unlock()
 		if !more {
 			break
 		}
-		if err := b.throttle(spent, done); err != nil {
+		if err := rebuild.throttle(elapsed, totalWritten); err != nil {
 			return err
 		}
 	}
 
 	if corrupt {
-		a.emitEvent(Event{Kind: StripeCorrupt, Dir: m.dir, File: a.filePathForMessages(n), Err: errTooManyBadUnits})
+		a.emitEvent(Event{
+			Kind: StripeCorrupt,
+			Dir:  disk.dir,
+			File: a.filePathForMessages(file),
+			Err:  errTooManyBadUnits,
+		})
 	}
 	return nil
 }
 
 // syncFileIfDirty syncs a file's pending changes, so that the rebuild copies the state that would
 // survive a crash.
-func (a *Array) syncFileIfDirty(n *inode, state *fileState) error {
+func (a *Array) syncFileIfDirty(file *inode, state *fileState) error {
 	state.io.Lock()
 	dirty := state.changed || state.commitRecord > a.durable.Load()
 	state.io.Unlock()
 	if !dirty {
 		return nil
 	}
-	return a.syncFile(n, state)
+	return a.syncFile(file, state)
 }
 
 // throttle sleeps to keep the rebuild within the configured rate. The rate is averaged over the
@@ -437,90 +450,92 @@ const rebuildBatchGroups = 8
 // survivingStripeUnits holds consecutive stripes that were read from the other disks to rebuild a
 // new one.
 type survivingStripeUnits struct {
-	g     *stripeGroup
-	infos [maxRows]stripeReadResult
+	group   *stripeGroup
+	results [maxRows]stripeReadResult
 }
 
 // rebuildNextStripesOfFile rebuilds the next part of a file on the new disk, overlapping reads with
 // writes. It reports whether the file has more stripes, and whether any stripe was too corrupt to
 // rebuild.
 func (a *Array) rebuildNextStripesOfFile(
-	n *inode, state *fileState, m *memberDisk, layout stripeLayoutFunc, firstStripe int64,
+	file *inode, state *fileState, disk *memberDisk, layout stripeLayoutFunc, firstStripe int64,
 ) (written int64, more, corrupt bool, err error) {
 	state.io.Lock()
 	defer state.io.Unlock()
 
-	v, need := layout(n, state)
-	sb := a.geo.StripeBytes()
-	end := firstStripe + rebuildBatchGroups*int64(a.rows)
+	view, bytesToRebuild := layout(file, state)
+	stripeSize := a.geo.StripeBytes()
+	endStripe := firstStripe + rebuildBatchGroups*int64(a.rows)
 
-	read := make(chan *survivingStripeUnits, 1)
+	inputs := make(chan *survivingStripeUnits, 1)
 	go func() {
-		defer close(read)
-		for at := firstStripe; at == firstStripe || (at < end && at*sb < v.size); at += int64(a.rows) {
-			x := &survivingStripeUnits{g: a.newStripeGroup(at)}
-			a.readStripes(n, state, x.g, 0, a.rows, v.slotMap, func(r, _ int) bool { return need(at+int64(r)) > 0 }, &x.infos)
-			read <- x
+		defer close(inputs)
+		limit := min(endStripe*stripeSize, view.size)
+		for stripe := firstStripe; stripe == firstStripe || stripe*stripeSize < limit; stripe += int64(a.rows) {
+			input := &survivingStripeUnits{group: a.newStripeGroup(stripe)}
+			isNeeded := func(row, _ int) bool { return bytesToRebuild(stripe+int64(row)) > 0 }
+			a.readStripes(file, state, input.group, 0, a.rows, view.slotMap, isNeeded, &input.results)
+			inputs <- input
 		}
 	}()
 
 	// Drain the channel even after an error, so that the reader ends before state.io is released.
-	for x := range read {
+	for input := range inputs {
 		if err == nil {
-			count, bad, werr := a.rebuildStripeGroup(n, state, m, x, v, need)
+			count, isCorrupt, writeErr := a.rebuildStripeGroup(file, state, disk, input, view, bytesToRebuild)
 			written += count
-			corrupt = corrupt || bad
-			err = werr
+			corrupt = corrupt || isCorrupt
+			err = writeErr
 		}
-		a.freeStripeGroup(x.g)
+		a.freeStripeGroup(input.group)
 	}
-	return written, end*sb < v.size, corrupt, err
+	return written, endStripe*stripeSize < view.size, corrupt, err
 }
 
 // rebuildStripeGroup reconstructs and writes the new disk's part of a group of consecutive stripes.
 func (a *Array) rebuildStripeGroup(
-	n *inode,
+	file *inode,
 	state *fileState,
-	m *memberDisk,
+	disk *memberDisk,
 	input *survivingStripeUnits,
-	v fileView,
+	view fileView,
 	bytesToRebuild func(int64) int64,
 ) (written int64, corrupt bool, err error) {
-	var rows [maxRows]bool
-	for r := range a.rows {
-		length := bytesToRebuild(input.g.first + int64(r))
+	var rowsToWrite [maxRows]bool
+	for row := range a.rows {
+		length := bytesToRebuild(input.group.first + int64(row))
 		if length == 0 {
 			continue
 		}
-		result := &input.infos[r]
+		result := &input.results[row]
 		if err := result.checkDescriptors(); err != nil {
 			return written, corrupt, err
 		}
 
-		a.markBadStripeUnits(input.g, n.id, r, result)
-		if _, err := a.reconstructStripeUnit(input.g, n.id, r, result, length); err != nil {
-			isRecovered, err := a.recoverStripeWithOldUnit(n, state, m, input, r, v)
+		a.markBadStripeUnits(input.group, file.id, row, result)
+		if _, err := a.reconstructStripeUnit(input.group, file.id, row, result, length); err != nil {
+			isRecovered, err := a.recoverStripeWithOldUnit(file, state, disk, input, row, view)
 			if err != nil {
 				return written, corrupt, err
 			}
 			if !isRecovered {
 				corrupt = true
-				a.recordCorruptStripe(n)
+				a.recordCorruptStripe(file)
 				continue
 			}
 		}
 
-		input.g.fill[r], rows[r] = result.fill, true
-		written += int64(a.stripeUnitSizeOnDisk(input.g, n.id, r, m.diskIndex))
+		input.group.fill[row], rowsToWrite[row] = result.fill, true
+		written += int64(a.stripeUnitSizeOnDisk(input.group, file.id, row, disk.diskIndex))
 	}
 
-	if err := a.writeStripeUnitsToDisk(n, state, input.g, &rows, v.slotMap, m); err != nil {
-		if err := a.markDiskFailed(m, err); err != nil {
+	if err := a.writeStripeUnitsToDisk(file, state, input.group, &rowsToWrite, view.slotMap, disk); err != nil {
+		if err := a.markDiskFailed(disk, err); err != nil {
 			return written, corrupt, err
 		}
 	}
-	if m.hasState(Failed) {
-		return written, corrupt, fmt.Errorf("array: %s failed: %w", m.dir, m.failureCause())
+	if disk.hasState(Failed) {
+		return written, corrupt, fmt.Errorf("array: %s failed: %w", disk.dir, disk.failureCause())
 	}
 	return written, corrupt, nil
 }
@@ -528,40 +543,40 @@ func (a *Array) rebuildStripeGroup(
 // A stripeLayoutFunc describes one version of a file for a disk rebuild. It returns the stripes'
 // locations, and a function for the number of bytes to rebuild in each stripe. The caller must hold
 // fileState.io.
-type stripeLayoutFunc func(*inode, *fileState) (v fileView, need func(stripe int64) int64)
+type stripeLayoutFunc func(*inode, *fileState) (view fileView, bytesToRebuild func(stripe int64) int64)
 
 // loggedStripeLayoutLocked returns the locations and lengths of a file's stripes as of its last
 // sync.
-func (a *Array) loggedStripeLayoutLocked(n *inode, _ *fileState) (fileView, func(int64) int64) {
-	v := fileView{slotMap: n.slotMap, size: n.loggedSize}
-	return v, func(stripe int64) int64 { return v.stripeLength(a, stripe) }
+func (a *Array) loggedStripeLayoutLocked(file *inode, _ *fileState) (fileView, func(int64) int64) {
+	view := fileView{slotMap: file.slotMap, size: file.loggedSize}
+	return view, func(stripe int64) int64 { return view.stripeLength(a, stripe) }
 }
 
 // writtenStripeLayoutLocked returns the locations and lengths of a file's stripes on disk,
 // including unsynced ones. It omits stripes with buffered changes, which will be rewritten anyway.
-func (a *Array) writtenStripeLayoutLocked(n *inode, state *fileState) (fileView, func(int64) int64) {
+func (a *Array) writtenStripeLayoutLocked(file *inode, state *fileState) (fileView, func(int64) int64) {
 	state.pendingWrites.Wait()
 	if state.syncFailed {
-		return a.loggedStripeLayoutLocked(n, state)
+		return a.loggedStripeLayoutLocked(file, state)
 	}
 
-	v := fileView{slotMap: state.slotMap, size: state.stripedSize}
+	view := fileView{slotMap: state.slotMap, size: state.stripedSize}
 	state.mu.RLock()
 	defer state.mu.RUnlock()
 	inMemory := map[int64]bool{}
-	for first, g := range state.groups {
-		for r := range a.rows {
-			if g.dirty[r] {
-				inMemory[first+int64(r)] = true
+	for first, group := range state.groups {
+		for row := range a.rows {
+			if group.dirty[row] {
+				inMemory[first+int64(row)] = true
 			}
 		}
 	}
 
-	return v, func(stripe int64) int64 {
+	return view, func(stripe int64) int64 {
 		if inMemory[stripe] {
 			return 0
 		}
-		return v.stripeLength(a, stripe)
+		return view.stripeLength(a, stripe)
 	}
 }
 
@@ -570,30 +585,32 @@ func (a *Array) writtenStripeLayoutLocked(n *inode, state *fileState) (fileView,
 func (a *Array) acquireFileReference(fileID uint64) (*inode, *fileState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n := a.tree.files[fileID]
-	if n == nil {
+	file := a.tree.files[fileID]
+	if file == nil {
 		return nil, nil
 	}
-	if n.state == nil {
-		n.state = newFileState(a, n)
+
+	if file.state == nil {
+		file.state = newFileState(a, file)
 	}
-	n.refs++
-	return n, n.state
+	file.refs++
+	return file, file.state
 }
 
 // maxNameLookups limits how many files are identified by path in error messages. Finding a path
 // walks the whole tree, so further files are identified by ID.
 const maxNameLookups = 1000
 
-func (a *Array) filePathForMessages(n *inode) (name string) {
+func (a *Array) filePathForMessages(file *inode) (name string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.nameLookups++
 	if a.nameLookups > maxNameLookups {
-		return fmt.Sprintf("file %x", n.id)
+		return fmt.Sprintf("file %x", file.id)
 	}
-	a.tree.walk(a.tree.root, "", func(full string, e *dirent) {
-		if e.file == n && (name == "" || full < name) {
+
+	a.tree.walk(a.tree.root, "", func(full string, entry *dirent) {
+		if entry.file == file && (name == "" || full < name) {
 			name = full
 		}
 	})

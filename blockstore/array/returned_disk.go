@@ -20,37 +20,38 @@ import (
 // there is none. It shows which files have not changed since.
 const formerLogFile = metaDir + "/former"
 
-// canRejoinAs reports whether x holds a former disk of this array that can take the place of m.
-func (a *Array) canRejoinAs(x *dirInfo, m *memberDisk) bool {
-	if x.super != nil {
-		return x.super.array == a.id && x.super.diskIndex == m.diskIndex
+// canRejoinAs reports whether dir holds a former member that can take the given disk's place.
+func (a *Array) canRejoinAs(dir *dirInfo, disk *memberDisk) bool {
+	if dir.super != nil {
+		return dir.super.array == a.id && dir.super.diskIndex == disk.diskIndex
 	}
-	if !x.hasCorruptSuperblock {
+	if !dir.hasCorruptSuperblock {
 		return false
 	}
+
 	// The log's checksums cover the array ID. Units of another slot would fail their own checksums.
-	_, _, err := findNewestMetadataLog(x.fs, x.Dir, a.id)
+	_, _, err := findNewestMetadataLog(dir.fs, dir.Dir, a.id)
 	return err == nil
 }
 
 // rejoinReturnedDisk starts the rebuild of a failed disk that startup has found again.
 func (a *Array) rejoinReturnedDisk() {
-	for _, m := range a.memberDisks() {
-		if m.returned == nil {
+	for _, disk := range a.memberDisks() {
+		if disk.returned == nil {
 			continue
 		}
-		if err := a.rejoinDisk(m, m.returned); err != nil {
-			a.emitEvent(Event{Kind: RebuildStopped, Dir: m.dir, Err: err})
+		if err := a.rejoinDisk(disk, disk.returned); err != nil {
+			a.emitEvent(Event{Kind: RebuildStopped, Dir: disk.dir, Err: err})
 		}
 	}
 }
 
-// findReturnedDisk returns the directory that can rejoin as the failed disk m, or nil. It prefers m
-// itself to the disks that m has replaced.
-func (a *Array) findReturnedDisk(m *memberDisk, dirInfos []*dirInfo) *dirInfo {
-	i := slices.IndexFunc(dirInfos, func(x *dirInfo) bool { return x.diskID() == m.id })
+// findReturnedDisk returns the directory that can rejoin as a failed disk, or nil. It prefers that
+// disk itself to the ones that it has replaced.
+func (a *Array) findReturnedDisk(disk *memberDisk, dirInfos []*dirInfo) *dirInfo {
+	i := slices.IndexFunc(dirInfos, func(x *dirInfo) bool { return x.diskID() == disk.id })
 	if i < 0 {
-		i = slices.IndexFunc(dirInfos, func(x *dirInfo) bool { return a.canRejoinAs(x, m) })
+		i = slices.IndexFunc(dirInfos, func(x *dirInfo) bool { return a.canRejoinAs(x, disk) })
 	}
 	if i < 0 {
 		return nil
@@ -74,20 +75,20 @@ func (a *Array) failOutdatedDisks(newest *diskLog, ends []logEnd) {
 	if newest.lastKind != batchFlush {
 		return // a crash may have kept the checkpoint from reaching every disk
 	}
-	fail := func(m *memberDisk, reason string) {
-		m.returned = m.inspected
-		_ = a.markDiskFailed(m, errors.New("it is stale: "+reason)) // fails only for a shortage
+	fail := func(disk *memberDisk, reason string) {
+		disk.returned = disk.inspected
+		_ = a.markDiskFailed(disk, errors.New("it is stale: "+reason)) // fails only for a shortage
 	}
 
 	var lagging []*memberDisk
-	for _, m := range a.memberDisks() {
-		end := ends[m.diskIndex]
+	for _, disk := range a.memberDisks() {
+		end := ends[disk.diskIndex]
 		switch {
-		case !m.hasState(Active):
+		case !disk.hasState(Active):
 		case end.highestGen < newest.gen:
-			fail(m, "it lacks the current log")
+			fail(disk, "it lacks the current log")
 		case end.seq != 0 && end.seq+maxLagAfterCrash < newest.seq:
-			lagging = append(lagging, m)
+			lagging = append(lagging, disk)
 		}
 	}
 
@@ -116,35 +117,36 @@ func (a *Array) rejoinDisk(old *memberDisk, dir *dirInfo) error {
 		return err
 	}
 
-	return a.joinDisk(old, dir, func(m *memberDisk) error {
-		if err := a.removeOrphanedStripeUnits(m); err != nil {
+	return a.joinDisk(old, dir, func(disk *memberDisk) error {
+		if err := a.removeOrphanedStripeUnits(disk); err != nil {
 			return err
 		}
 		// A full disk needs its reserve for the new log.
-		if err := m.shrinkFile(path.Join(m.dir, reservedSpaceFile), 0); err != nil {
+		if err := disk.shrinkFile(path.Join(disk.dir, reservedSpaceFile), 0); err != nil {
 			return err
 		}
-		return a.saveFormerLog(m, dir.super)
+		return a.saveFormerLog(disk, dir.super)
 	})
 }
 
-// saveFormerLog creates formerLogFile on a disk that has returned with the superblock s. It keeps an
-// existing one, because after an interrupted attempt, the disk's log is newer than its units.
-func (a *Array) saveFormerLog(m *memberDisk, s *superblock) error {
-	name := path.Join(m.dir, formerLogFile)
-	if _, err := m.fs.Stat(name); !isNotExist(err) {
+// saveFormerLog creates formerLogFile on a disk that has returned with the given superblock. It
+// keeps an existing file, because after an interrupted attempt, the disk's log is newer than its
+// units.
+func (a *Array) saveFormerLog(disk *memberDisk, super *superblock) error {
+	name := path.Join(disk.dir, formerLogFile)
+	if _, err := disk.fs.Stat(name); !isNotExist(err) {
 		return err
 	}
 
-	wasActive := s != nil && s.table[s.diskIndex].state == Active
-	log, _, err := findNewestMetadataLog(m.fs, m.dir, a.id)
+	wasActive := super != nil && super.table[super.diskIndex].state == Active
+	log, _, err := findNewestMetadataLog(disk.fs, disk.dir, a.id)
 	if err != nil || !wasActive {
-		return m.fs.Publish(name, func(io.Writer) error { return nil })
+		return disk.fs.Publish(name, func(io.Writer) error { return nil })
 	}
-	if err := m.fs.Rename(metadataLogPath(m.dir, log.gen), name); err != nil {
+	if err := disk.fs.Rename(metadataLogPath(disk.dir, log.gen), name); err != nil {
 		return err
 	}
-	return m.fs.SyncDir(path.Dir(name))
+	return disk.fs.SyncDir(path.Dir(name))
 }
 
 // removeFormerLog durably frees the former log, if any, of a disk that has been rebuilt.
@@ -157,25 +159,25 @@ func (m *memberDisk) removeFormerLog() error {
 }
 
 // loadFormerTree replays the disk's formerLogFile, once. Without a usable one, the tree is empty.
-func (a *Array) loadFormerTree(m *memberDisk) (*dirTree, error) {
-	if tree := m.formerTree.Load(); tree != nil {
+func (a *Array) loadFormerTree(disk *memberDisk) (*dirTree, error) {
+	if tree := disk.formerTree.Load(); tree != nil {
 		return tree, nil
 	}
 
-	tree, err := a.replayFormerLog(m)
+	tree, err := a.replayFormerLog(disk)
 	if isOutOfResources(err) {
 		return nil, err
 	}
 	if err != nil {
 		tree = newDirTree()
 	}
-	m.formerTree.Store(tree)
+	disk.formerTree.Store(tree)
 	return tree, nil
 }
 
-func (a *Array) replayFormerLog(m *memberDisk) (*dirTree, error) {
-	name := path.Join(m.dir, formerLogFile)
-	file, err := m.fs.Open(name)
+func (a *Array) replayFormerLog(disk *memberDisk) (*dirTree, error) {
+	name := path.Join(disk.dir, formerLogFile)
+	file, err := disk.fs.Open(name)
 	if err != nil {
 		return nil, err
 	}
@@ -185,98 +187,105 @@ func (a *Array) replayFormerLog(m *memberDisk) (*dirTree, error) {
 	}
 
 	gen := binary.BigEndian.Uint64(header[16:]) // the file's name no longer has it
-	log, err := scanMetadataLog(m.fs, name, a.id, gen)
+	log, err := scanMetadataLog(disk.fs, name, a.id, gen)
 	if err != nil {
 		return nil, err
 	}
 	return log.replay()
 }
 
-// readOldUnit adds to a stripe that has been read the unit that the rebuilding disk m has kept, if
+// readOldUnit adds to a stripe that has been read the unit that the rebuilding disk has kept, if
 // that is current. It fails only for a shortage of resources.
 func (a *Array) readOldUnit(
-	n *inode, state *fileState, m *memberDisk, g *stripeGroup, row int, v fileView, infos *[maxRows]stripeReadResult,
+	file *inode, state *fileState, disk *memberDisk,
+	group *stripeGroup, row int, view fileView, results *[maxRows]stripeReadResult,
 ) (isCurrent bool, err error) {
-	result := &infos[row]
-	a.readStripeUnitsFromDisk(n, state, g, row, row+1, v.slotMap, m, func(int, int) bool { return true }, infos)
+	result := &results[row]
+	wantAll := func(int, int) bool { return true }
+	a.readStripeUnitsFromDisk(file, state, group, row, row+1, view.slotMap, disk, wantAll, results)
 	if err := result.checkDescriptors(); err != nil {
 		return false, err
 	}
 
-	isCurrent, err = a.isOldUnitCurrent(n, m, result, g.first+int64(row), v)
+	isCurrent, err = a.isOldUnitCurrent(file, disk, result, group.first+int64(row), view)
 	if !isCurrent {
-		result.units[m.diskIndex] = unitInfo{lacksDescriptor: err != nil}
+		result.units[disk.diskIndex] = unitInfo{lacksDescriptor: err != nil}
 		return false, err
 	}
-	a.markBadStripeUnits(g, n.id, row, result)
+	a.markBadStripeUnits(group, file.id, row, result)
 	return true, nil
 }
 
-// recoverStripeWithOldUnit handles a stripe that the rebuild of m cannot reconstruct from the other
-// disks. If m still has the current unit, it uses that, and reports whether it was enough.
-// Otherwise it invalidates the unit on m, which a later read could not tell from a current one.
+// recoverStripeWithOldUnit handles a stripe that a rebuild cannot reconstruct from the other disks.
+// If the rebuilding disk still has the current unit, it uses that, and reports whether it was enough.
+// Otherwise it invalidates that disk's unit, which a later read could not tell from a current one.
 func (a *Array) recoverStripeWithOldUnit(
-	n *inode, state *fileState, m *memberDisk, input *survivingStripeUnits, row int, v fileView,
+	file *inode, state *fileState, disk *memberDisk, input *survivingStripeUnits, row int, view fileView,
 ) (ok bool, err error) {
-	if err := a.checkCanRebuild(m); err != nil {
+	if err := a.checkCanRebuild(disk); err != nil {
 		return false, err // the stripe is intact if the second failed disk returns
 	}
-	g, result := input.g, &input.infos[row]
-	stripe := g.first + int64(row)
-	isCurrent, err := a.readOldUnit(n, state, m, g, row, v, &input.infos)
+
+	group, result := input.group, &input.results[row]
+	stripe := group.first + int64(row)
+	isCurrent, err := a.readOldUnit(file, state, disk, group, row, view, &input.results)
 	if err != nil {
 		return false, err
 	}
+
 	if !isCurrent {
-		fileKind, off := a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(v.slotMap, stripe))
-		if err := state.writeStripeUnits(n, m, fileKind, zeroes[:unitHeader], off); err != nil {
-			return false, a.failRebuild(m, err)
+		fileKind, off := a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(view.slotMap, stripe))
+		if err := state.writeStripeUnits(file, disk, fileKind, zeroes[:unitHeader], off); err != nil {
+			return false, a.failRebuild(disk, err)
 		}
 		return false, nil
 	}
 
-	if !slices.Contains(m.filesToRepair, n.id) {
-		m.filesToRepair = append(m.filesToRepair, n.id)
+	if !slices.Contains(disk.filesToRepair, file.id) {
+		disk.filesToRepair = append(disk.filesToRepair, file.id)
 	}
-	_, cause := a.reconstructStripeUnit(g, n.id, row, result, v.stripeLength(a, stripe))
+	_, cause := a.reconstructStripeUnit(group, file.id, row, result, view.stripeLength(a, stripe))
 	return cause == nil, nil
 }
 
-// repairFilesAfterRebuild rewrites the bad units of other disks that m has made up for. During the
-// rebuild, a failure of such a write would have lost the array.
-func (a *Array) repairFilesAfterRebuild(m *memberDisk) {
-	for _, id := range m.filesToRepair {
-		if n, state := a.acquireFileReference(id); n != nil {
-			_ = a.verifyFile(a.rebuild.ctx, n, state, &Report{}, nil) // the next scrub tries again
-			_ = a.dropFileReference(n, state)                         // and so does the file's next sync
+// repairFilesAfterRebuild rewrites the bad units of other disks that a rebuilt disk has made up for.
+// During the rebuild, a failure of such a write would have lost the array.
+func (a *Array) repairFilesAfterRebuild(disk *memberDisk) {
+	for _, id := range disk.filesToRepair {
+		if file, state := a.acquireFileReference(id); file != nil {
+			_ = a.verifyFile(a.rebuild.ctx, file, state, &Report{}, nil) // the next scrub tries again
+			_ = a.dropFileReference(file, state)                         // and so does the file's next sync
 		}
 	}
 }
 
-// isOldUnitCurrent reports whether the unit that m has kept provably belongs to the stripe's latest
-// write.
-func (a *Array) isOldUnitCurrent(n *inode, m *memberDisk, result *stripeReadResult, stripe int64, v fileView) (bool, error) {
+// isOldUnitCurrent reports whether the unit that a returned disk has kept provably belongs to the
+// stripe's latest write.
+func (a *Array) isOldUnitCurrent(
+	file *inode, disk *memberDisk, result *stripeReadResult, stripe int64, view fileView,
+) (bool, error) {
 	var latestWrite uint64
-	for p := range a.geo.Members() {
+	for diskIndex := range a.geo.Members() {
 		// A disk that a short stripe does not reach may have a unit of an earlier, longer one.
-		dataIndex := a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), p)
-		if p != m.diskIndex && a.stripeUnitLength(dataIndex, v.stripeLength(a, stripe)) > 0 {
-			latestWrite = max(latestWrite, result.units[p].writeSeq)
+		dataIndex := a.geo.DataIndex(a.stripeIndexForParityRotation(file.id, stripe), diskIndex)
+		if diskIndex != disk.diskIndex && a.stripeUnitLength(dataIndex, view.stripeLength(a, stripe)) > 0 {
+			latestWrite = max(latestWrite, result.units[diskIndex].writeSeq)
 		}
 	}
 	if latestWrite != 0 {
-		return result.units[m.diskIndex].writeSeq == latestWrite, nil
+		return result.units[disk.diskIndex].writeSeq == latestWrite, nil
 	}
 
 	// A stripe of one data unit is on only two disks, so no header is left to compare with.
-	tree, err := a.loadFormerTree(m)
+	tree, err := a.loadFormerTree(disk)
 	if err != nil {
 		return false, err
 	}
-	former := tree.files[n.id]
+	former := tree.files[file.id]
 	if former == nil {
 		return false, nil
 	}
-	hasSameLayout := former.loggedSize == v.size && maps.Equal(former.slotMap, v.slotMap)
-	return hasSameLayout && former.mod.Load() == n.mod.Load(), nil
+
+	hasSameLayout := former.loggedSize == view.size && maps.Equal(former.slotMap, view.slotMap)
+	return hasSameLayout && former.mod.Load() == file.mod.Load(), nil
 }

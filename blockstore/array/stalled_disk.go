@@ -11,37 +11,39 @@ import (
 // attachFileSystem sets the file system of a new memberDisk. If the disk stalls, its blocked
 // operations fail, and so does the disk. They may still complete later, which is harmless: nothing
 // on a failed disk is read, and it rejoins only after they have returned.
-func (a *Array) attachFileSystem(m *memberDisk, dir *dirInfo) {
-	m.stalls = vfs.NewStallDetector(vfs.StallOptions{
+func (a *Array) attachFileSystem(disk *memberDisk, dir *dirInfo) {
+	disk.stalls = vfs.NewStallDetector(vfs.StallOptions{
 		Timeout:   a.cfg.StallTimeout,
-		CanBypass: func() bool { return a.canContinueWithout(m) },
+		CanBypass: func() bool { return a.canContinueWithout(disk) },
 		OnStall: func(err error) {
-			if a.memberDisks()[m.diskIndex] == m {
-				_ = a.markDiskFailed(m, err) // fails only for a shortage of resources
+			if a.memberDisks()[disk.diskIndex] == disk {
+				_ = a.markDiskFailed(disk, err) // fails only for a shortage of resources
 			}
 		},
 		OnRecover: func() {
-			if m.hasState(Rebuilding) { // it stalled before it became a member, or it would have failed
-				a.restoreSpare(m.dir)
+			if disk.hasState(Rebuilding) { // it stalled before it became a member, or it would have failed
+				a.restoreSpare(disk.dir)
 			}
-			a.rejoinStalledDisk(m.diskIndex)
+			a.rejoinStalledDisk(disk.diskIndex)
 		},
 	})
-	m.stalls.SetInterruptible(true)
-	m.baseFS = dir.fs
-	m.fs = vfs.RouteToRoots(m.stalls.Watch(dir.fs))
-	m.inspected, m.super = dir, dir.super
+	disk.stalls.SetInterruptible(true)
+
+	disk.baseFS = dir.fs
+	disk.fs = vfs.RouteToRoots(disk.stalls.Watch(dir.fs))
+	disk.inspected, disk.super = dir, dir.super
 }
 
 // canContinueWithout reports whether the other disks hold all data and respond. If they don't, a
 // timeout would lose the array, or blame one disk for their common controller.
-func (a *Array) canContinueWithout(m *memberDisk) bool {
+func (a *Array) canContinueWithout(disk *memberDisk) bool {
 	disks := a.memberDisks()
-	if disks[m.diskIndex] != m || !m.hasState(Active) {
+	if disks[disk.diskIndex] != disk || !disk.hasState(Active) {
 		return true
 	}
+
 	isSilent := func(other *memberDisk) bool {
-		return other != m && (!other.hasState(Active) || !other.stalls.Responds(other.fs, other.dir))
+		return other != disk && (!other.hasState(Active) || !other.stalls.Responds(other.fs, other.dir))
 	}
 	return !slices.ContainsFunc(disks, isSilent) && a.countMembers(Active) == len(disks)
 }
@@ -53,9 +55,15 @@ func (a *Array) restoreSpare(dir string) {
 	if i < 0 {
 		return
 	}
+
 	spare := a.cfg.Spares[i]
 	a.mu.Lock()
-	a.spares = append(a.spares, &dirInfo{Member: spare, fs: a.cfg.memberDiskFileSystem(spare), spare: true, empty: true})
+	a.spares = append(a.spares, &dirInfo{
+		Member: spare,
+		fs:     a.cfg.memberDiskFileSystem(spare),
+		spare:  true,
+		empty:  true,
+	})
 	a.mu.Unlock()
 	a.rebuild.scheduleSpareActivation()
 }
@@ -72,10 +80,12 @@ func (a *Array) rejoinStalledDisk(diskIndex int) {
 		return
 	}
 	defer a.rebuild.wg.Done()
+
 	old := a.memberDisks()[diskIndex]
 	if old.stalls.Err() == nil || old.stalls.IsBlocked() || a.countMembers(Active) < a.geo.Members()-1 {
 		return
 	}
+
 	dir := inspectDiskDir(old.baseFS, Member{Dir: old.dir}, false)
 	err := errors.Join(fmt.Errorf("array: %s no longer holds disk %d", old.dir, diskIndex), dir.err)
 	if a.canRejoinAs(dir, old) {

@@ -39,7 +39,9 @@ func (a *Array) stripeUnitHeaderChecksum(header []byte, diskIndex int) uint32 {
 	return crc32.Update(crc, protocol.Castagnoli, header[:28])
 }
 
-func (a *Array) encodeStripeUnitHeader(header []byte, diskIndex int, crc uint32, stripeLen int64, writeSeq, fileID uint64, stripe int64) {
+func (a *Array) encodeStripeUnitHeader(
+	header []byte, diskIndex int, crc uint32, stripeLen int64, writeSeq, fileID uint64, stripe int64,
+) {
 	binary.LittleEndian.PutUint32(header, crc)
 	binary.LittleEndian.PutUint32(header[4:], uint32(stripeLen))
 	binary.LittleEndian.PutUint64(header[8:], writeSeq)
@@ -71,7 +73,9 @@ const (
 
 // decodeStripeUnitHeader validates and decodes a stripe unit's header. It detects misdirected
 // writes by checking the file, stripe and disk that the header names.
-func (a *Array) decodeStripeUnitHeader(header []byte, bytesRead int64, diskIndex int, fileID uint64, stripe int64) unitInfo {
+func (a *Array) decodeStripeUnitHeader(
+	header []byte, bytesRead int64, diskIndex int, fileID uint64, stripe int64,
+) unitInfo {
 	if bytesRead < unitHeader {
 		return unitInfo{state: unitBad}
 	}
@@ -82,12 +86,16 @@ func (a *Array) decodeStripeUnitHeader(header []byte, bytesRead int64, diskIndex
 		return unitInfo{state: unitBad}
 	}
 
-	u := unitInfo{crc: binary.LittleEndian.Uint32(header), fill: int64(binary.LittleEndian.Uint32(header[4:])),
-		writeSeq: binary.LittleEndian.Uint64(header[8:]), state: unitGood}
-	if u.fill > a.geo.StripeBytes() {
-		u.state = unitBad
+	unit := unitInfo{
+		crc:      binary.LittleEndian.Uint32(header),
+		fill:     int64(binary.LittleEndian.Uint32(header[4:])),
+		writeSeq: binary.LittleEndian.Uint64(header[8:]),
+		state:    unitGood,
 	}
-	return u
+	if unit.fill > a.geo.StripeBytes() {
+		unit.state = unitBad
+	}
+	return unit
 }
 
 // stripeIndexForParityRotation returns the number that determines which disk holds a stripe's
@@ -116,70 +124,75 @@ type stripeGroup struct {
 }
 
 func (a *Array) newStripeGroup(firstStripe int64) *stripeGroup {
-	g := a.pool.Get().(*stripeGroup)
-	g.first, g.writeDone = firstStripe, nil
-	for r := range g.fill {
-		g.fill[r], g.dirty[r] = -1, false
+	group := a.pool.Get().(*stripeGroup)
+	group.first, group.writeDone = firstStripe, nil
+	for r := range group.fill {
+		group.fill[r], group.dirty[r] = -1, false
 	}
-	return g
+	return group
 }
 
-func (a *Array) freeStripeGroup(g *stripeGroup) { a.pool.Put(g) }
+func (a *Array) freeStripeGroup(group *stripeGroup) { a.pool.Put(group) }
 
 // stripeUnitBuffer returns the header and data of one disk's unit of a buffered stripe.
-func (a *Array) stripeUnitBuffer(g *stripeGroup, row, diskIndex int) []byte {
+func (a *Array) stripeUnitBuffer(group *stripeGroup, row, diskIndex int) []byte {
 	stride := int(stripeUnitSizeWithHeader(a.geo.Unit))
 	at := (diskIndex*a.rows + row) * stride
-	return g.buf[at : at+stride]
+	return group.buf[at : at+stride]
 }
 
 // dataUnitBuffer returns one data unit of a buffered stripe, without its header.
-func (a *Array) dataUnitBuffer(g *stripeGroup, fileID uint64, row, dataIndex int) []byte {
-	return a.stripeUnitBuffer(g, row, a.geo.DataMember(a.stripeIndexForParityRotation(fileID, g.first+int64(row)), dataIndex))[unitHeader:]
+func (a *Array) dataUnitBuffer(group *stripeGroup, fileID uint64, row, dataIndex int) []byte {
+	rotation := a.stripeIndexForParityRotation(fileID, group.first+int64(row))
+	return a.stripeUnitBuffer(group, row, a.geo.DataMember(rotation, dataIndex))[unitHeader:]
 }
 
 // copyIntoStripe copies p into a buffered stripe at the given offset within the stripe.
-func (a *Array) copyIntoStripe(g *stripeGroup, fileID uint64, row int, offInStripe int64, p []byte) {
+func (a *Array) copyIntoStripe(group *stripeGroup, fileID uint64, row int, offInStripe int64, p []byte) {
 	for len(p) > 0 {
-		n := copy(a.dataUnitBuffer(g, fileID, row, int(offInStripe/a.geo.Unit))[offInStripe%a.geo.Unit:], p)
+		unit := a.dataUnitBuffer(group, fileID, row, int(offInStripe/a.geo.Unit))
+		n := copy(unit[offInStripe%a.geo.Unit:], p)
 		p, offInStripe = p[n:], offInStripe+int64(n)
 	}
 }
 
-func (a *Array) copyFromStripe(g *stripeGroup, fileID uint64, row int, offInStripe int64, p []byte) {
+func (a *Array) copyFromStripe(group *stripeGroup, fileID uint64, row int, offInStripe int64, p []byte) {
 	for len(p) > 0 {
-		n := copy(p, a.dataUnitBuffer(g, fileID, row, int(offInStripe/a.geo.Unit))[offInStripe%a.geo.Unit:])
+		unit := a.dataUnitBuffer(group, fileID, row, int(offInStripe/a.geo.Unit))
+		n := copy(p, unit[offInStripe%a.geo.Unit:])
 		p, offInStripe = p[n:], offInStripe+int64(n)
 	}
 }
 
 // encodeStripe computes a buffered stripe's parity and unit headers. All headers get the same new
 // write sequence number, which lets readers detect a disk that lost its part of the write.
-func (a *Array) encodeStripe(g *stripeGroup, fileID uint64, row int) error {
-	stripe := g.first + int64(row)
-	col := a.stripeIndexForParityRotation(fileID, stripe)
-	var list [raid.MaxData][]byte
-	members := list[:0]
-	fill := g.fill[row]
+func (a *Array) encodeStripe(group *stripeGroup, fileID uint64, row int) error {
+	stripe := group.first + int64(row)
+	rotation := a.stripeIndexForParityRotation(fileID, stripe)
+	var backing [raid.MaxData][]byte
+	dataUnits := backing[:0]
+	fill := group.fill[row]
 	writeSeq := a.writeSeq.Add(1)
 
 	for i := range a.geo.Data {
-		if n := a.stripeUnitLength(i, fill); n > 0 {
-			diskIndex := a.geo.DataMember(col, i)
-			u := a.stripeUnitBuffer(g, row, diskIndex)
-			data := u[unitHeader : unitHeader+n]
-			a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(data, protocol.Castagnoli), fill, writeSeq, fileID, stripe)
-			members = append(members, data)
+		if length := a.stripeUnitLength(i, fill); length > 0 {
+			diskIndex := a.geo.DataMember(rotation, i)
+			unit := a.stripeUnitBuffer(group, row, diskIndex)
+			data := unit[unitHeader : unitHeader+length]
+			crc := crc32.Checksum(data, protocol.Castagnoli)
+			a.encodeStripeUnitHeader(unit, diskIndex, crc, fill, writeSeq, fileID, stripe)
+			dataUnits = append(dataUnits, data)
 		}
 	}
 
-	diskIndex := a.geo.ParityMember(col)
-	u := a.stripeUnitBuffer(g, row, diskIndex)
-	parity := u[unitHeader : unitHeader+a.stripeUnitLength(-1, fill)]
-	if err := raid.Encode(parity, members...); err != nil {
+	diskIndex := a.geo.ParityMember(rotation)
+	unit := a.stripeUnitBuffer(group, row, diskIndex)
+	parity := unit[unitHeader : unitHeader+a.stripeUnitLength(-1, fill)]
+	if err := raid.Encode(parity, dataUnits...); err != nil {
 		return err
 	}
-	a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(parity, protocol.Castagnoli), fill, writeSeq, fileID, stripe)
+	crc := crc32.Checksum(parity, protocol.Castagnoli)
+	a.encodeStripeUnitHeader(unit, diskIndex, crc, fill, writeSeq, fileID, stripe)
 	return nil
 }
 
@@ -206,30 +219,30 @@ func (r *stripeReadResult) checkDescriptors() error {
 
 // markBadStripeUnits marks the units of a stripe that fail their checksum, and the units whose
 // write sequence number is outdated because their disk lost a write (TestLostWriteIsDetected).
-func (a *Array) markBadStripeUnits(g *stripeGroup, fileID uint64, row int, result *stripeReadResult) {
+func (a *Array) markBadStripeUnits(group *stripeGroup, fileID uint64, row int, result *stripeReadResult) {
 	result.writeSeq, result.fill = 0, 0
-	for p := range a.geo.Members() {
-		if u := &result.units[p]; u.state == unitGood && u.writeSeq > result.writeSeq {
-			result.writeSeq, result.fill = u.writeSeq, u.fill
+	for diskIndex := range a.geo.Members() {
+		if unit := &result.units[diskIndex]; unit.state == unitGood && unit.writeSeq > result.writeSeq {
+			result.writeSeq, result.fill = unit.writeSeq, unit.fill
 		}
 	}
 
-	col := a.stripeIndexForParityRotation(fileID, g.first+int64(row))
-	for p := range a.geo.Members() {
-		u := &result.units[p]
-		n := a.stripeUnitLength(a.geo.DataIndex(col, p), result.fill)
-		if n == 0 && result.writeSeq > 0 {
-			u.state = unitUnread // the stripe is too short to have a unit on this disk
+	rotation := a.stripeIndexForParityRotation(fileID, group.first+int64(row))
+	for diskIndex := range a.geo.Members() {
+		unit := &result.units[diskIndex]
+		length := a.stripeUnitLength(a.geo.DataIndex(rotation, diskIndex), result.fill)
+		if length == 0 && result.writeSeq > 0 {
+			unit.state = unitUnread // the stripe is too short to have a unit on this disk
 			continue
 		}
-		if u.state != unitGood {
+		if unit.state != unitGood {
 			continue
 		}
 
-		isOutdated := u.writeSeq != result.writeSeq || u.fill != result.fill
-		data := a.stripeUnitBuffer(g, row, p)[unitHeader : unitHeader+n]
-		if isOutdated || crc32.Checksum(data, protocol.Castagnoli) != u.crc {
-			u.state = unitBad
+		isOutdated := unit.writeSeq != result.writeSeq || unit.fill != result.fill
+		data := a.stripeUnitBuffer(group, row, diskIndex)[unitHeader : unitHeader+length]
+		if isOutdated || crc32.Checksum(data, protocol.Castagnoli) != unit.crc {
+			unit.state = unitBad
 		}
 	}
 }
@@ -242,39 +255,42 @@ var (
 // reconstructStripeUnit rebuilds a stripe's one bad or missing unit as the XOR of the other units.
 // It returns that unit's disk index, or -1 if all units are good. It fails if more than one unit is
 // bad or the stripe is shorter than the required length.
-func (a *Array) reconstructStripeUnit(g *stripeGroup, fileID uint64, row int, result *stripeReadResult, minStripeLen int64) (int, error) {
-	stripe := g.first + int64(row)
+func (a *Array) reconstructStripeUnit(
+	group *stripeGroup, fileID uint64, row int, result *stripeReadResult, minStripeLen int64,
+) (int, error) {
+	stripe := group.first + int64(row)
 	if result.writeSeq == 0 || result.fill < minStripeLen {
-		return -1, fmt.Errorf("stripe %d has %d of %d bytes: %w", stripe, result.fill, minStripeLen, errTooManyBadUnits)
+		return -1, fmt.Errorf("stripe %d has %d of %d bytes: %w",
+			stripe, result.fill, minStripeLen, errTooManyBadUnits)
 	}
 
-	col := a.stripeIndexForParityRotation(fileID, stripe)
-	var list [MaxMembers][]byte
-	others := list[:0]
+	rotation := a.stripeIndexForParityRotation(fileID, stripe)
+	var backing [MaxMembers][]byte
+	others := backing[:0]
 	missing := -1
-	for p := range a.geo.Members() {
-		n := a.stripeUnitLength(a.geo.DataIndex(col, p), result.fill)
+	for diskIndex := range a.geo.Members() {
+		length := a.stripeUnitLength(a.geo.DataIndex(rotation, diskIndex), result.fill)
 		switch {
-		case n == 0:
-		case result.units[p].state == unitGood:
-			others = append(others, a.stripeUnitBuffer(g, row, p)[unitHeader:unitHeader+n])
+		case length == 0:
+		case result.units[diskIndex].state == unitGood:
+			others = append(others, a.stripeUnitBuffer(group, row, diskIndex)[unitHeader:unitHeader+length])
 		case missing >= 0:
 			return -1, fmt.Errorf("stripe %d: %w", stripe, errTooManyBadUnits)
 		default:
-			missing = p
+			missing = diskIndex
 		}
 	}
 	if missing < 0 {
 		return -1, nil
 	}
 
-	u := a.stripeUnitBuffer(g, row, missing)
-	rebuilt := u[unitHeader : unitHeader+a.stripeUnitLength(a.geo.DataIndex(col, missing), result.fill)]
+	unit := a.stripeUnitBuffer(group, row, missing)
+	rebuilt := unit[unitHeader : unitHeader+a.stripeUnitLength(a.geo.DataIndex(rotation, missing), result.fill)]
 	if err := xorStripeUnitsInto(rebuilt, others); err != nil {
 		return -1, err
 	}
 	crc := crc32.Checksum(rebuilt, protocol.Castagnoli)
-	a.encodeStripeUnitHeader(u, missing, crc, result.fill, result.writeSeq, fileID, stripe)
+	a.encodeStripeUnitHeader(unit, missing, crc, result.fill, result.writeSeq, fileID, stripe)
 
 	if asRead := result.units[missing]; asRead.state == unitBad && !asRead.lacksDescriptor {
 		result.faultyDisk = a.memberDisks()[missing]
@@ -289,9 +305,10 @@ func xorStripeUnitsInto(dst []byte, others [][]byte) error {
 	for i := range others {
 		others[i] = others[i][:min(len(others[i]), len(dst))]
 	}
+
 	longest := 0
-	for _, o := range others {
-		longest = max(longest, len(o))
+	for _, unit := range others {
+		longest = max(longest, len(unit))
 	}
 	if longest < len(dst) {
 		return errTooManyBadUnits // the other units are too short to reconstruct the lost one
@@ -317,36 +334,42 @@ func (a *Array) stripeUnitFileAndOffset(stripe, slot int64) (fileKind int, off i
 	return 1, slot * stripeUnitSizeWithHeader(a.geo.Unit)
 }
 
-// readStripes reads into g the stripe units for which want returns true. It reads all disks in
-// parallel, and adjacent units with one call. The per-stripe results go to infos, which must be
-// zeroed.
-func (a *Array) readStripes(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
-	want func(r, diskIndex int) bool, infos *[maxRows]stripeReadResult) {
-	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, slotMap, want, infos, nil, nil)
+// readStripes reads into a group the stripe units for which want returns true. It reads all disks
+// in parallel, and adjacent units with one call. The outcome for each stripe goes to results, which
+// must be zeroed.
+func (a *Array) readStripes(
+	file *inode, state *fileState, group *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
+	want func(row, diskIndex int) bool, results *[maxRows]stripeReadResult,
+) {
+	a.readStripesInDiskOrder(file, state, group, firstRow, endRow, slotMap, want, results, nil, nil)
 }
 
 // readStripesInDiskOrder is like readStripes, but on each disk it first waits for the read of the
 // preceding stripes, so that the disk reads sequentially.
-func (a *Array) readStripesInDiskOrder(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
-	want func(r, diskIndex int) bool, infos *[maxRows]stripeReadResult, prevIO, thisIO diskIOSequencer) {
+func (a *Array) readStripesInDiskOrder(
+	file *inode, state *fileState, group *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
+	want func(row, diskIndex int) bool, results *[maxRows]stripeReadResult, prevIO, thisIO diskIOSequencer,
+) {
 	defer thisIO.unblockNextIOOnAllDisks()
+
 	var wg sync.WaitGroup
 	var asked [MaxMembers]*memberDisk
-	for p, m := range a.memberDisks() {
-		if !m.hasAllStripeUnitsOfFile(n.id) {
+	for i, disk := range a.memberDisks() {
+		if !disk.hasAllStripeUnitsOfFile(file.id) {
 			continue
 		}
-		asked[p] = m
-		some := false
-		for r := firstRow; r < endRow; r++ {
-			some = some || want(r, p)
+		asked[i] = disk
+
+		isWanted := false
+		for row := firstRow; row < endRow; row++ {
+			isWanted = isWanted || want(row, i)
 		}
-		if some {
+		if isWanted {
 			wg.Go(func() {
-				prevIO.waitForPreviousIOOnDisk(p)
-				a.readStripeUnitsFromDisk(n, state, g, firstRow, endRow, slotMap, m, want, infos)
+				prevIO.waitForPreviousIOOnDisk(i)
+				a.readStripeUnitsFromDisk(file, state, group, firstRow, endRow, slotMap, disk, want, results)
 				if thisIO != nil {
-					close(thisIO[p])
+					close(thisIO[i])
 				}
 			})
 		}
@@ -354,63 +377,69 @@ func (a *Array) readStripesInDiskOrder(n *inode, state *fileState, g *stripeGrou
 	wg.Wait()
 
 	// If a rebuild has ended meanwhile, another disk may have failed or been replaced since.
-	for p, m := range a.memberDisks() {
-		if m != asked[p] && m.hasAllStripeUnitsOfFile(n.id) {
-			a.readStripeUnitsFromDisk(n, state, g, firstRow, endRow, slotMap, m, want, infos)
+	for i, disk := range a.memberDisks() {
+		if disk != asked[i] && disk.hasAllStripeUnitsOfFile(file.id) {
+			a.readStripeUnitsFromDisk(file, state, group, firstRow, endRow, slotMap, disk, want, results)
 		}
 	}
 }
 
 // readStripeUnitsFromDisk reads one disk's stripe units and validates their headers, but not their
 // data.
-func (a *Array) readStripeUnitsFromDisk(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
-	m *memberDisk, want func(r, diskIndex int) bool, infos *[maxRows]stripeReadResult) {
+func (a *Array) readStripeUnitsFromDisk(
+	file *inode, state *fileState, group *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
+	disk *memberDisk, want func(row, diskIndex int) bool, results *[maxRows]stripeReadResult,
+) {
 	stride := stripeUnitSizeWithHeader(a.geo.Unit)
 	locateRow := func(row int) (fileKind int, off int64) {
-		stripe := g.first + int64(row)
+		stripe := group.first + int64(row)
 		return a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(slotMap, stripe))
 	}
 
-	for r := firstRow; r < endRow; {
-		if !want(r, m.diskIndex) {
-			r++
+	for runStart := firstRow; runStart < endRow; {
+		if !want(runStart, disk.diskIndex) {
+			runStart++
 			continue
 		}
 
-		slots, off := locateRow(r)
-		to := r + 1
-		for ; to < endRow && want(to, m.diskIndex); to++ {
-			s, o := locateRow(to)
-			if s != slots || o != off+int64(to-r)*stride {
+		// Find the run of wanted units that are adjacent on the disk.
+		fileKind, off := locateRow(runStart)
+		runEnd := runStart + 1
+		for ; runEnd < endRow && want(runEnd, disk.diskIndex); runEnd++ {
+			nextKind, nextOff := locateRow(runEnd)
+			if nextKind != fileKind || nextOff != off+int64(runEnd-runStart)*stride {
 				break
 			}
 		}
 
-		at := (m.diskIndex*a.rows + r) * int(stride)
-		p := g.buf[at : at+(to-r)*int(stride)]
-		got, err := state.readStripeUnits(a, n, m, slots, p, off)
+		at := (disk.diskIndex*a.rows + runStart) * int(stride)
+		buf := group.buf[at : at+(runEnd-runStart)*int(stride)]
+		bytesRead, err := state.readStripeUnits(a, file, disk, fileKind, buf, off)
 		// A bad sector ends a read, but must not cost the other units their redundancy.
-		if errors.Is(err, syscall.EIO) && to-r > 1 {
-			for ; r < to; r++ {
-				a.readStripeUnitsFromDisk(n, state, g, r, r+1, slotMap, m, want, infos)
+		if errors.Is(err, syscall.EIO) && runEnd-runStart > 1 {
+			for ; runStart < runEnd; runStart++ {
+				a.readStripeUnitsFromDisk(file, state, group, runStart, runStart+1, slotMap, disk, want, results)
 			}
 			continue
 		}
 
-		for i := r; i < to; i++ {
-			have := int64(got) - int64(i-r)*stride
+		for i := runStart; i < runEnd; i++ {
+			available := int64(bytesRead) - int64(i-runStart)*stride
 			if isOutOfResources(err) {
-				infos[i].units[m.diskIndex] = unitInfo{state: unitBad, lacksDescriptor: true}
+				results[i].units[disk.diskIndex] = unitInfo{state: unitBad, lacksDescriptor: true}
 				continue
 			}
-			u := a.decodeStripeUnitHeader(p[int64(i-r)*stride:], have, m.diskIndex, n.id, g.first+int64(i))
-			col := a.stripeIndexForParityRotation(n.id, g.first+int64(i))
-			if u.state == unitGood && have < unitHeader+a.stripeUnitLength(a.geo.DataIndex(col, m.diskIndex), u.fill) {
-				u.state = unitBad
+
+			stripe := group.first + int64(i)
+			header := buf[int64(i-runStart)*stride:]
+			unit := a.decodeStripeUnitHeader(header, available, disk.diskIndex, file.id, stripe)
+			dataIndex := a.geo.DataIndex(a.stripeIndexForParityRotation(file.id, stripe), disk.diskIndex)
+			if unit.state == unitGood && available < unitHeader+a.stripeUnitLength(dataIndex, unit.fill) {
+				unit.state = unitBad
 			}
-			infos[i].units[m.diskIndex] = u
+			results[i].units[disk.diskIndex] = unit
 		}
-		r = to
+		runStart = runEnd
 	}
 }
 
@@ -430,8 +459,8 @@ type fileView struct {
 
 // stripeLength returns the number of data bytes in a stripe.
 func (v *fileView) stripeLength(a *Array, stripe int64) int64 {
-	sb := a.geo.StripeBytes()
-	return max(0, min(sb, v.size-stripe*sb))
+	stripeSize := a.geo.StripeBytes()
+	return max(0, min(stripeSize, v.size-stripe*stripeSize))
 }
 
 func (v *fileView) readOverlapsStripeUnit(a *Array, stripe int64, dataIndex int) bool {
@@ -454,86 +483,96 @@ func (v *fileView) needsParityAsWitness(a *Array, stripe int64) bool {
 }
 
 // readAndVerifyStripes reads and verifies the stripe units that a read needs, and reconstructs lost
-// ones. It records unreadable stripes in infos, whose entries must start out as zero.
+// ones. It records unreadable stripes in results, whose entries must start out as zero.
 //
 // It reads the rest of a stripe only if a needed unit is bad, so a healthy 64 KiB read touches only
 // one or two disks.
-func (a *Array) readAndVerifyStripes(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, v fileView, infos *[maxRows]stripeReadResult) {
+func (a *Array) readAndVerifyStripes(
+	file *inode, state *fileState, group *stripeGroup, firstRow, endRow int,
+	view fileView, results *[maxRows]stripeReadResult,
+) {
 	// With a disk missing, a wanted unit may need reconstruction, which requires all other units.
-	healthy := true
-	for _, m := range a.memberDisks() {
-		healthy = healthy && m.hasAllStripeUnitsOfFile(n.id)
+	isHealthy := true
+	for _, disk := range a.memberDisks() {
+		isHealthy = isHealthy && disk.hasAllStripeUnitsOfFile(file.id)
 	}
-	want := func(r, diskIndex int) bool { return v.stripeLength(a, g.first+int64(r)) > 0 }
-	// All disks are present, so read only the stripe units in the requested range.
-	isPartial := healthy && !v.readParity
+	want := func(row, diskIndex int) bool { return view.stripeLength(a, group.first+int64(row)) > 0 }
+
+	// If all disks are present, read only the stripe units in the requested range.
+	isPartial := isHealthy && !view.readParity
 	if isPartial {
-		want = func(r, diskIndex int) bool {
-			stripe := g.first + int64(r)
-			index := a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), diskIndex)
-			if index < 0 {
-				return v.needsParityAsWitness(a, stripe)
+		want = func(row, diskIndex int) bool {
+			stripe := group.first + int64(row)
+			dataIndex := a.geo.DataIndex(a.stripeIndexForParityRotation(file.id, stripe), diskIndex)
+			if dataIndex < 0 {
+				return view.needsParityAsWitness(a, stripe)
 			}
-			return v.readOverlapsStripeUnit(a, stripe, index)
+			return view.readOverlapsStripeUnit(a, stripe, dataIndex)
 		}
 	}
 
-	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, v.slotMap, want, infos, v.prevRead, v.thisRead)
-	for r := firstRow; r < endRow; r++ {
-		a.reconstructLostStripeUnits(n, state, g, r, &v, isPartial, infos)
+	a.readStripesInDiskOrder(file, state, group, firstRow, endRow, view.slotMap, want, results,
+		view.prevRead, view.thisRead)
+	for row := firstRow; row < endRow; row++ {
+		a.reconstructLostStripeUnits(file, state, group, row, &view, isPartial, results)
 	}
 }
 
 // reconstructLostStripeUnits uses parity to restore a stripe unit that a read needs but that is
-// missing or corrupt. If partial is set, only some units of the stripe have been read, so it first
+// missing or corrupt. If isPartial is set, only some units of the stripe have been read, so it first
 // reads the rest.
-func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripeGroup, row int, v *fileView, partial bool, infos *[maxRows]stripeReadResult) {
-	x, stripe := &infos[row], g.first+int64(row)
-	need := v.stripeLength(a, stripe)
-	if need == 0 {
+func (a *Array) reconstructLostStripeUnits(
+	file *inode, state *fileState, group *stripeGroup, row int,
+	view *fileView, isPartial bool, results *[maxRows]stripeReadResult,
+) {
+	result, stripe := &results[row], group.first+int64(row)
+	stripeLen := view.stripeLength(a, stripe)
+	if stripeLen == 0 {
 		return
 	}
 
-	a.markBadStripeUnits(g, n.id, row, x)
-	col := a.stripeIndexForParityRotation(n.id, stripe)
-	complete := func() bool {
+	a.markBadStripeUnits(group, file.id, row, result)
+	rotation := a.stripeIndexForParityRotation(file.id, stripe)
+	hasNeededUnits := func() bool {
 		for i := range a.geo.Data {
-			if v.readOverlapsStripeUnit(a, stripe, i) && x.units[a.geo.DataMember(col, i)].state != unitGood {
+			isGood := result.units[a.geo.DataMember(rotation, i)].state == unitGood
+			if view.readOverlapsStripeUnit(a, stripe, i) && !isGood {
 				return false
 			}
 		}
-		return x.fill >= need
+		return result.fill >= stripeLen
 	}
-	if complete() {
+	if hasNeededUnits() {
 		return
 	}
 
-	if partial {
-		*x = stripeReadResult{}
-		a.readStripes(n, state, g, row, row+1, v.slotMap, func(int, int) bool { return true }, infos)
-		a.markBadStripeUnits(g, n.id, row, x)
+	if isPartial {
+		*result = stripeReadResult{}
+		wantAll := func(int, int) bool { return true }
+		a.readStripes(file, state, group, row, row+1, view.slotMap, wantAll, results)
+		a.markBadStripeUnits(group, file.id, row, result)
 	}
-	if complete() {
+	if hasNeededUnits() {
 		return
 	}
 
-	_, err := a.reconstructStripeUnit(g, n.id, row, x, need)
-	for _, m := range a.memberDisks() {
-		if err == nil || !m.hasState(Rebuilding) {
+	_, err := a.reconstructStripeUnit(group, file.id, row, result, stripeLen)
+	for _, disk := range a.memberDisks() {
+		if err == nil || !disk.hasState(Rebuilding) {
 			continue
 		}
-		// The disk may have returned with the missing unit. A shortage is recorded in x.
-		if isCurrent, _ := a.readOldUnit(n, state, m, g, row, *v, infos); isCurrent {
-			_, err = a.reconstructStripeUnit(g, n.id, row, x, need)
+		// The disk may have returned with the missing unit. A shortage is recorded in result.
+		if isCurrent, _ := a.readOldUnit(file, state, disk, group, row, *view, results); isCurrent {
+			_, err = a.reconstructStripeUnit(group, file.id, row, result, stripeLen)
 		}
 	}
 	if err == nil {
 		return
 	}
 
-	x.err = x.checkDescriptors()
-	if x.err == nil {
-		x.err = fmt.Errorf("array: file %x: %w: %w", n.id, err, syscall.EIO)
-		a.recordCorruptStripe(n)
+	result.err = result.checkDescriptors()
+	if result.err == nil {
+		result.err = fmt.Errorf("array: file %x: %w: %w", file.id, err, syscall.EIO)
+		a.recordCorruptStripe(file)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // records which disk they belong to, so that they can be reopened after a disk replacement.
 type diskUnitFiles struct {
 	mu    sync.Mutex // guards the fields below, and is held while opening a file
-	m     *memberDisk
+	disk  *memberDisk
 	file  [2]vfs.File // the main file and the copy-on-write file, opened lazily
 	write [2]bool
 	dirty [2]bool // whether each file was written since the last sync
@@ -30,48 +30,54 @@ type diskUnitFiles struct {
 //
 // The files stay open until the fileState is freed, because a block is written in thousands of
 // packets and an open would cost more than each write.
-func (s *fileState) openStripeUnitFile(n *inode, m *memberDisk, fileKind int, write bool) (vfs.File, error) {
-	c := &s.unitFiles[m.diskIndex]
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if m.hasState(Failed) { // see closeFailedDisk
-		return nil, fmt.Errorf("array: %s has failed: %w", m.dir, syscall.EIO)
+func (s *fileState) openStripeUnitFile(
+	file *inode, disk *memberDisk, fileKind int, write bool,
+) (vfs.File, error) {
+	files := &s.unitFiles[disk.diskIndex]
+	files.mu.Lock()
+	defer files.mu.Unlock()
+	if disk.hasState(Failed) { // see closeFailedDisk
+		return nil, fmt.Errorf("array: %s has failed: %w", disk.dir, syscall.EIO)
 	}
+
 	// If the disk was replaced since the last call, close the old disk's files.
-	if c.m != m {
-		c.close()
-		c.m = m
-		c.write = [2]bool{}
-		c.dirty = [2]bool{}
-		c.needDirSync = false
+	if files.disk != disk {
+		files.close()
+		files.disk = disk
+		files.write = [2]bool{}
+		files.dirty = [2]bool{}
+		files.needDirSync = false
 	}
-	if c.file[fileKind] != nil && (!write || c.write[fileKind]) {
-		return c.file[fileKind], nil
+	if files.file[fileKind] != nil && (!write || files.write[fileKind]) {
+		return files.file[fileKind], nil
 	}
-	name := stripeUnitPath(m.dir, n.id, fileKind)
+
+	name := stripeUnitPath(disk.dir, file.id, fileKind)
 	if !write {
-		f, err := m.fs.Open(name)
+		unitFile, err := disk.fs.Open(name)
 		if err == nil {
-			c.file[fileKind] = f
+			files.file[fileKind] = unitFile
 		}
-		return f, err
+		return unitFile, err
 	}
-	f, err := m.fs.OpenWrite(name)
+
+	unitFile, err := disk.fs.OpenWrite(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = m.createStripeUnitDirIfMissing(n.id); err == nil {
-			f, err = m.fs.Create(name)
+		if err = disk.createStripeUnitDirIfMissing(file.id); err == nil {
+			unitFile, err = disk.fs.Create(name)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	if c.file[fileKind] != nil {
-		old := c.file[fileKind]
+
+	if files.file[fileKind] != nil {
+		old := files.file[fileKind]
 		defer old.Close() // concurrent readers get ErrClosed and retry; see readStripeUnits
 	}
-	c.file[fileKind], c.write[fileKind] = f, true
-	c.needDirSync = true
-	return f, nil
+	files.file[fileKind], files.write[fileKind] = unitFile, true
+	files.needDirSync = true
+	return unitFile, nil
 }
 
 func (d *diskUnitFiles) close() {
@@ -83,42 +89,49 @@ func (d *diskUnitFiles) close() {
 	}
 }
 
-// readStripeUnits reads stripe units from disk m. After an error it probes the disk, and marks it
+// readStripeUnits reads stripe units from a disk. After an error it probes the disk, and marks it
 // as failed if the probe fails; otherwise only these units are bad.
-func (s *fileState) readStripeUnits(a *Array, n *inode, m *memberDisk, fileKind int, p []byte, off int64) (int, error) {
-	f, err := s.openStripeUnitFile(n, m, fileKind, false)
-	got := 0
+func (s *fileState) readStripeUnits(
+	a *Array, file *inode, disk *memberDisk, fileKind int, p []byte, off int64,
+) (int, error) {
+	unitFile, err := s.openStripeUnitFile(file, disk, fileKind, false)
+	bytesRead := 0
 	if err == nil {
-		got, err = f.ReadAt(p, off)
+		bytesRead, err = unitFile.ReadAt(p, off)
 		if errors.Is(err, fs.ErrClosed) {
-			if f, err = s.openStripeUnitFile(n, m, fileKind, false); err == nil { // retry: another goroutine closed the file to reopen it for writing
-				got, err = f.ReadAt(p, off)
+			// Another goroutine has closed the file to reopen it for writing, so try again.
+			unitFile, err = s.openStripeUnitFile(file, disk, fileKind, false)
+			if err == nil {
+				bytesRead, err = unitFile.ReadAt(p, off)
 			}
 		}
-		if got == len(p) && isEOF(err) {
+		if bytesRead == len(p) && isEOF(err) {
 			err = nil
 		}
 	}
+
 	if err != nil && !isEOF(err) {
-		if perr := a.verifySuperblock(m); perr != nil {
-			_ = a.markDiskFailed(m, fmt.Errorf("%w (reading: %w)", perr, err))
+		if probeErr := a.verifySuperblock(disk); probeErr != nil {
+			_ = a.markDiskFailed(disk, fmt.Errorf("%w (reading: %w)", probeErr, err))
 		}
 	}
-	return got, err
+	return bytesRead, err
 }
 
-func (s *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []byte, off int64) error {
-	f, err := s.openStripeUnitFile(n, m, fileKind, true)
+func (s *fileState) writeStripeUnits(file *inode, disk *memberDisk, fileKind int, p []byte, off int64) error {
+	unitFile, err := s.openStripeUnitFile(file, disk, fileKind, true)
 	if err != nil {
 		return err
 	}
-	c := &s.unitFiles[m.diskIndex]
-	c.mu.Lock()
-	c.dirty[fileKind] = true
-	c.mu.Unlock()
-	err = writeOverBadSectors(f, p, off)
+
+	files := &s.unitFiles[disk.diskIndex]
+	files.mu.Lock()
+	files.dirty[fileKind] = true
+	files.mu.Unlock()
+
+	err = writeOverBadSectors(unitFile, p, off)
 	if err == nil && len(p) >= minFlushHintSize {
-		_ = vfs.FlushHint(f, off, int64(len(p))) // a failed writeback hint is harmless
+		_ = vfs.FlushHint(unitFile, off, int64(len(p))) // a failed writeback hint is harmless
 	}
 	return err
 }
@@ -131,11 +144,11 @@ func (s *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []
 func (m *memberDisk) syncStripeUnitsLocked(files ...heldFile) error {
 	var dirty []vfs.File
 	var dirs []string
-	for _, f := range files {
-		f.state.pendingWrites.Wait()
-		unsynced, needDirSync := f.state.unitFiles[m.diskIndex].listUnsynced(m)
+	for _, held := range files {
+		held.state.pendingWrites.Wait()
+		unsynced, needDirSync := held.state.unitFiles[m.diskIndex].listUnsynced(m)
 		dirty = append(dirty, unsynced...)
-		if dir := stripeUnitDir(m.dir, f.n.id); needDirSync && !slices.Contains(dirs, dir) {
+		if dir := stripeUnitDir(m.dir, held.inode.id); needDirSync && !slices.Contains(dirs, dir) {
 			dirs = append(dirs, dir)
 		}
 	}
@@ -149,17 +162,18 @@ func (m *memberDisk) syncStripeUnitsLocked(files ...heldFile) error {
 		}
 	}
 
-	for _, f := range files {
-		f.state.unitFiles[m.diskIndex].markSynced(m)
+	for _, held := range files {
+		held.state.unitFiles[m.diskIndex].markSynced(m)
 	}
 	return nil
 }
 
-// listUnsynced returns the files that were written since their last sync, if they are on disk m.
-func (d *diskUnitFiles) listUnsynced(m *memberDisk) (files []vfs.File, needDirSync bool) {
+// listUnsynced returns the files that were written since their last sync, if they are on the given
+// disk.
+func (d *diskUnitFiles) listUnsynced(disk *memberDisk) (files []vfs.File, needDirSync bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.m != m {
+	if d.disk != disk {
 		return nil, false
 	}
 
@@ -171,28 +185,30 @@ func (d *diskUnitFiles) listUnsynced(m *memberDisk) (files []vfs.File, needDirSy
 	return files, d.needDirSync
 }
 
-func (d *diskUnitFiles) markSynced(m *memberDisk) {
+func (d *diskUnitFiles) markSynced(disk *memberDisk) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.m == m {
+	if d.disk == disk {
 		d.dirty, d.needDirSync = [2]bool{}, false
 	}
 }
 
 // trimUnitFilesLocked frees the space behind the last home location and the last slot in use. All
 // changes of the file must be durable, and the caller must hold fileState.io.
-func (a *Array) trimUnitFilesLocked(n *inode, state *fileState) {
+func (a *Array) trimUnitFilesLocked(file *inode, state *fileState) {
 	state.needTrim = false
 	var sizes [2]int64
-	for stripe := int64(0); stripe*a.geo.StripeBytes() < n.loggedSize; stripe++ {
+	for stripe := int64(0); stripe*a.geo.StripeBytes() < file.loggedSize; stripe++ {
 		// A truncated stripe keeps its units whole, because their checksums cover the old length.
-		fileKind, off := a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(n.slotMap, stripe))
+		fileKind, off := a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(file.slotMap, stripe))
 		sizes[fileKind] = max(sizes[fileKind], off+stripeUnitSizeWithHeader(a.geo.Unit))
 	}
-	for _, m := range a.memberDisks() {
+
+	for _, disk := range a.memberDisks() {
 		for fileKind, size := range sizes {
-			if m.isWritable() {
-				_ = m.shrinkFile(stripeUnitPath(m.dir, n.id, fileKind), size) // a failure costs only space
+			if disk.isWritable() {
+				// A failure costs only space.
+				_ = disk.shrinkFile(stripeUnitPath(disk.dir, file.id, fileKind), size)
 			}
 		}
 	}
@@ -201,26 +217,28 @@ func (a *Array) trimUnitFilesLocked(n *inode, state *fileState) {
 // unitFileBatch collects stripe unit files on one disk, to sync them together. It has its own
 // handles, so the array's files may be closed or deleted in the meantime.
 type unitFileBatch struct {
-	m     *memberDisk
+	disk  *memberDisk
 	files []vfs.File
 	dirs  []string
 }
 
-// add adds the files that hold unsynced stripe units of n.
-func (b *unitFileBatch) add(n *inode, state *fileState) error {
-	c := &state.unitFiles[b.m.diskIndex]
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for fileKind, dirty := range c.dirty {
-		if !dirty || c.m != b.m {
+// add adds the files that hold unsynced stripe units of an array file.
+func (b *unitFileBatch) add(file *inode, state *fileState) error {
+	files := &state.unitFiles[b.disk.diskIndex]
+	files.mu.Lock()
+	defer files.mu.Unlock()
+
+	for fileKind, dirty := range files.dirty {
+		if !dirty || files.disk != b.disk {
 			continue
 		}
-		f, err := b.m.fs.OpenWrite(stripeUnitPath(b.m.dir, n.id, fileKind))
+		unitFile, err := b.disk.fs.OpenWrite(stripeUnitPath(b.disk.dir, file.id, fileKind))
 		if err != nil {
 			return err
 		}
-		b.files = append(b.files, f)
-		if dir := stripeUnitDir(b.m.dir, n.id); !slices.Contains(b.dirs, dir) {
+
+		b.files = append(b.files, unitFile)
+		if dir := stripeUnitDir(b.disk.dir, file.id); !slices.Contains(b.dirs, dir) {
 			b.dirs = append(b.dirs, dir)
 		}
 	}
@@ -233,7 +251,7 @@ func (b *unitFileBatch) sync() error {
 		return err
 	}
 	for _, dir := range b.dirs {
-		if err := b.m.fs.SyncDir(dir); err != nil && !isNotExist(err) { // see releaseStripeUnitDir
+		if err := b.disk.fs.SyncDir(dir); err != nil && !isNotExist(err) { // see releaseStripeUnitDir
 			return err
 		}
 	}

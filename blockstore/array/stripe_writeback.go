@@ -92,12 +92,12 @@ type fileState struct {
 	writeErr   error // error of a background write
 }
 
-func newFileState(a *Array, n *inode) *fileState {
+func newFileState(a *Array, file *inode) *fileState {
 	s := &fileState{
 		writeLimiter: make(chan struct{}, maxWritesPerFile),
 		unitFiles:    make([]diskUnitFiles, a.geo.Members()),
 	}
-	s.resetToLoggedLocked(n)
+	s.resetToLoggedLocked(file)
 	return s
 }
 
@@ -110,21 +110,21 @@ func newFileState(a *Array, n *inode) *fileState {
 //	home         no                 a free slot         a free slot
 //	home         to slot 3          slot 3              slot 3
 //	slot 3       no                 home                a free slot
-func (s *fileState) chooseStripeLocationLocked(a *Array, n *inode, stripe int64, stripeIsFull bool) int64 {
+func (s *fileState) chooseStripeLocationLocked(a *Array, file *inode, stripe int64, stripeIsFull bool) int64 {
 	current := lookupStripeLocation(s.slotMap, stripe)
 
 	// Most files are written once, sequentially, so write even their partial last stripe in place.
-	usesNoSlots := current == homeSlot && len(s.slotMap) == 0 && len(n.slotMap) == 0
-	if s.canWriteInPlaceLocked(a, n, stripe) && (stripeIsFull || usesNoSlots) {
+	usesNoSlots := current == homeSlot && len(s.slotMap) == 0 && len(file.slotMap) == 0
+	if s.canWriteInPlaceLocked(a, file, stripe) && (stripeIsFull || usesNoSlots) {
 		return homeSlot
 	}
-	if current != homeSlot && lookupStripeLocation(n.slotMap, stripe) != current {
+	if current != homeSlot && lookupStripeLocation(file.slotMap, stripe) != current {
 		return current // this copy of the stripe was never synced, so it is safe to overwrite
 	}
 
 	if s.usedSlots == nil {
 		s.usedSlots = map[int64]bool{}
-		for _, slotMap := range []map[int64]int64{n.slotMap, s.slotMap} {
+		for _, slotMap := range []map[int64]int64{file.slotMap, s.slotMap} {
 			for _, slot := range slotMap {
 				s.usedSlots[slot] = true
 			}
@@ -142,40 +142,41 @@ func (s *fileState) chooseStripeLocationLocked(a *Array, n *inode, stripe int64,
 
 // canWriteInPlaceLocked reports whether a stripe can be written at its normal offset without
 // overwriting synced data, which would open the RAID-5 write hole. It requires fileState.io.
-func (s *fileState) canWriteInPlaceLocked(a *Array, n *inode, stripe int64) bool {
-	if stripe*a.geo.StripeBytes() >= n.loggedSize {
+func (s *fileState) canWriteInPlaceLocked(a *Array, file *inode, stripe int64) bool {
+	if stripe*a.geo.StripeBytes() >= file.loggedSize {
 		return true
 	}
-	_, away := n.slotMap[stripe]
-	return away
+	_, isInSlot := file.slotMap[stripe]
+	return isInSlot
 }
 
-// flushStripeGroupLocked starts a background write of the dirty stripes in buffer g. Stripes that
+// flushStripeGroupLocked starts a background write of the dirty stripes in a group. Stripes that
 // are not full are included only if the partial argument is true. The caller must hold
 // fileState.io.
 //
-// Until the write ends, g must not be modified, because that would invalidate its parity. Other
-// buffers can still be filled.
-func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGroup, partial bool) error {
-	sb := a.geo.StripeBytes()
-	var rows [maxRows]bool
-	some := false
+// Until the write ends, the group must not be modified, because that would invalidate its parity.
+// Other buffers can still be filled.
+func (a *Array) flushStripeGroupLocked(file *inode, state *fileState, group *stripeGroup, partial bool) error {
+	stripeSize := a.geo.StripeBytes()
+	var rowsToWrite [maxRows]bool
+	hasRows := false
 	slotMap := state.slotMap
-	for r := range a.rows {
-		if !g.dirty[r] || (g.fill[r] < sb && !partial) {
+	for row := range a.rows {
+		if !group.dirty[row] || (group.fill[row] < stripeSize && !partial) {
 			continue
 		}
-		rows[r], some = true, true
-		stripe := g.first + int64(r)
-		p := state.chooseStripeLocationLocked(a, n, stripe, g.fill[r] == sb)
-		if p != lookupStripeLocation(slotMap, stripe) {
-			slotMap = applyStripeRelocations(slotMap, []int64{stripe, p})
+
+		rowsToWrite[row], hasRows = true, true
+		stripe := group.first + int64(row)
+		slot := state.chooseStripeLocationLocked(a, file, stripe, group.fill[row] == stripeSize)
+		if slot != lookupStripeLocation(slotMap, stripe) {
+			slotMap = applyStripeRelocations(slotMap, []int64{stripe, slot})
 		}
-		if err := a.encodeStripe(g, n.id, r); err != nil {
+		if err := a.encodeStripe(group, file.id, row); err != nil {
 			return err
 		}
 	}
-	if !some {
+	if !hasRows {
 		return nil
 	}
 
@@ -183,26 +184,26 @@ func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGrou
 	state.writeLimiter <- struct{}{}
 	a.writeSlots <- struct{}{}
 
-	done := make(chan struct{})
 	// Readers use the buffered stripes until the write completes, and the new locations afterwards.
+	done := make(chan struct{})
 	state.mu.Lock()
 	state.slotMap = slotMap
-	g.writeDone = done
+	group.writeDone = done
 	state.mu.Unlock()
 	state.changed = true
 
 	state.pendingWrites.Add(1)
-	before, mine := state.last, newDiskIOSequencer(a)
-	state.last = mine
+	prevWrite, thisWrite := state.last, newDiskIOSequencer(a)
+	state.last = thisWrite
 	go func() {
 		defer state.pendingWrites.Done()
-		err := a.forEachWritableDisk(func(m *memberDisk) error {
-			before.waitForPreviousIOOnDisk(m.diskIndex)
-			defer close(mine[m.diskIndex])
-			return a.writeStripeUnitsToDisk(n, state, g, &rows, slotMap, m)
+		err := a.forEachWritableDisk(func(disk *memberDisk) error {
+			prevWrite.waitForPreviousIOOnDisk(disk.diskIndex)
+			defer close(thisWrite[disk.diskIndex])
+			return a.writeStripeUnitsToDisk(file, state, group, &rowsToWrite, slotMap, disk)
 		})
-		mine.unblockNextIOOnAllDisks()
-		a.finishStripeGroupWrite(state, g, &rows, err)
+		thisWrite.unblockNextIOOnAllDisks()
+		a.finishStripeGroupWrite(state, group, &rowsToWrite, err)
 		<-a.writeSlots
 		<-state.writeLimiter
 		close(done)
@@ -216,11 +217,11 @@ func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGrou
 type diskIOSequencer []chan struct{}
 
 func newDiskIOSequencer(a *Array) diskIOSequencer {
-	t := make(diskIOSequencer, a.geo.Members())
-	for p := range t {
-		t[p] = make(chan struct{})
+	sequencer := make(diskIOSequencer, a.geo.Members())
+	for i := range sequencer {
+		sequencer[i] = make(chan struct{})
 	}
-	return t
+	return sequencer
 }
 
 func (s diskIOSequencer) waitForPreviousIOOnDisk(diskIndex int) {
@@ -246,14 +247,16 @@ func (s diskIOSequencer) unblockNextIOOnAllDisks() {
 //
 // One failed disk is not an error, because parity covers it and syncFile records the failure before
 // anything is acknowledged. Two failed disks are an error.
-func (a *Array) finishStripeGroupWrite(state *fileState, g *stripeGroup, writtenRows *[maxRows]bool, err error) {
+func (a *Array) finishStripeGroupWrite(
+	state *fileState, group *stripeGroup, writtenRows *[maxRows]bool, err error,
+) {
 	if err == nil {
 		err = a.checkAtMostOneDiskLost()
 	}
 
 	state.mu.Lock()
 	defer state.mu.Unlock()
-	g.writeDone = nil
+	group.writeDone = nil
 	if err != nil { // the write failed, so the buffered stripes stay dirty
 		state.writeErrMu.Lock()
 		state.writeErr = err
@@ -263,63 +266,66 @@ func (a *Array) finishStripeGroupWrite(state *fileState, g *stripeGroup, written
 
 	// A partial stripe will probably be extended, so keep it buffered.
 	keep := false
-	for r := range a.rows {
-		if writtenRows[r] {
-			g.dirty[r] = false
+	for row := range a.rows {
+		if writtenRows[row] {
+			group.dirty[row] = false
 		}
-		keep = keep || g.dirty[r] || (g.fill[r] >= 0 && g.fill[r] < a.geo.StripeBytes())
+		keep = keep || group.dirty[row] || (group.fill[row] >= 0 && group.fill[row] < a.geo.StripeBytes())
 	}
-	if !keep && state.groups[g.first] == g {
-		delete(state.groups, g.first)
-		a.freeStripeGroup(g)
+	if !keep && state.groups[group.first] == group {
+		delete(state.groups, group.first)
+		a.freeStripeGroup(group)
 	}
 }
 
 // writeStripeUnitsToDisk writes one disk's units of the selected stripes, merging adjacent writes.
-func (a *Array) writeStripeUnitsToDisk(n *inode, state *fileState, g *stripeGroup, rowsToWrite *[maxRows]bool, slotMap map[int64]int64, m *memberDisk) error {
+func (a *Array) writeStripeUnitsToDisk(
+	file *inode, state *fileState, group *stripeGroup, rowsToWrite *[maxRows]bool,
+	slotMap map[int64]int64, disk *memberDisk,
+) error {
 	stride := int(stripeUnitSizeWithHeader(a.geo.Unit))
 	locateRow := func(row int) (fileKind int, off int64) {
-		stripe := g.first + int64(row)
+		stripe := group.first + int64(row)
 		return a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(slotMap, stripe))
 	}
 
-	for r := 0; r < a.rows; {
-		size := a.stripeUnitSizeOnDisk(g, n.id, r, m.diskIndex)
-		if !rowsToWrite[r] || size == 0 {
-			r++
+	for runStart := 0; runStart < a.rows; {
+		size := a.stripeUnitSizeOnDisk(group, file.id, runStart, disk.diskIndex)
+		if !rowsToWrite[runStart] || size == 0 {
+			runStart++
 			continue
 		}
 
 		// A short unit ends the run, because it leaves a gap before the next one.
-		slots, off := locateRow(r)
-		to, length := r+1, size
-		for ; to < a.rows && rowsToWrite[to] && length == (to-r)*stride; to++ {
-			s, o := locateRow(to)
-			more := a.stripeUnitSizeOnDisk(g, n.id, to, m.diskIndex)
-			if s != slots || o != off+int64((to-r)*stride) || more == 0 {
+		fileKind, off := locateRow(runStart)
+		runEnd, length := runStart+1, size
+		for ; runEnd < a.rows && rowsToWrite[runEnd] && length == (runEnd-runStart)*stride; runEnd++ {
+			nextKind, nextOff := locateRow(runEnd)
+			nextSize := a.stripeUnitSizeOnDisk(group, file.id, runEnd, disk.diskIndex)
+			if nextKind != fileKind || nextOff != off+int64((runEnd-runStart)*stride) || nextSize == 0 {
 				break
 			}
-			length += more
+			length += nextSize
 		}
 
-		at := (m.diskIndex*a.rows + r) * stride
-		if err := state.writeStripeUnits(n, m, slots, g.buf[at:at+length], off); err != nil {
+		at := (disk.diskIndex*a.rows + runStart) * stride
+		if err := state.writeStripeUnits(file, disk, fileKind, group.buf[at:at+length], off); err != nil {
 			return err
 		}
-		r = to
+		runStart = runEnd
 	}
 	return nil
 }
 
 // stripeUnitSizeOnDisk returns the size, with header, of a stripe's unit on one disk, or 0 if none.
-func (a *Array) stripeUnitSizeOnDisk(g *stripeGroup, fileID uint64, row, diskIndex int) int {
-	if g.fill[row] <= 0 {
+func (a *Array) stripeUnitSizeOnDisk(group *stripeGroup, fileID uint64, row, diskIndex int) int {
+	if group.fill[row] <= 0 {
 		return 0
 	}
 
-	col := a.stripeIndexForParityRotation(fileID, g.first+int64(row))
-	if n := a.stripeUnitLength(a.geo.DataIndex(col, diskIndex), g.fill[row]); n > 0 {
-		return unitHeader + int(n)
+	rotation := a.stripeIndexForParityRotation(fileID, group.first+int64(row))
+	if length := a.stripeUnitLength(a.geo.DataIndex(rotation, diskIndex), group.fill[row]); length > 0 {
+		return unitHeader + int(length)
 	}
 	return 0
 }
@@ -338,15 +344,17 @@ func (s *fileState) waitForWritesLocked() error {
 
 // flushAllBufferedStripesLocked writes all of the file's stripe buffers. The caller must hold
 // fileState.io.
-func (a *Array) flushAllBufferedStripesLocked(n *inode, state *fileState) error {
-	if err := state.waitForWritesLocked(); err != nil { // wait for background writes first: they modify the buffer map
+func (a *Array) flushAllBufferedStripesLocked(file *inode, state *fileState) error {
+	// Wait for background writes first: they modify the buffer map.
+	if err := state.waitForWritesLocked(); err != nil {
 		return err
 	}
+
 	state.mu.RLock()
-	list := slices.Collect(maps.Values(state.groups))
+	groups := slices.Collect(maps.Values(state.groups))
 	state.mu.RUnlock()
-	for _, g := range list {
-		if err := a.flushStripeGroupLocked(n, state, g, true); err != nil {
+	for _, group := range groups {
+		if err := a.flushStripeGroupLocked(file, state, group, true); err != nil {
 			return err
 		}
 	}
@@ -358,15 +366,15 @@ func (a *Array) flushAllBufferedStripesLocked(n *inode, state *fileState) error 
 func (a *Array) freeStripeGroupsLocked(state *fileState) {
 	state.mu.Lock()
 	defer state.mu.Unlock()
-	for first, g := range state.groups {
+	for first, group := range state.groups {
 		delete(state.groups, first)
-		a.freeStripeGroup(g)
+		a.freeStripeGroup(group)
 	}
 }
 
 // syncFile makes a file's data, size and name durable.
-func (a *Array) syncFile(n *inode, state *fileState) error {
-	if err := a.queueCommit(n, state); err != nil {
+func (a *Array) syncFile(file *inode, state *fileState) error {
+	if err := a.queueCommit(file, state); err != nil {
 		return err
 	}
 	return a.flushMetadataLog()
@@ -375,73 +383,73 @@ func (a *Array) syncFile(n *inode, state *fileState) error {
 // queueCommit queues the log record that commits a file's changes. If they are in stripes, it first
 // syncs those on all disks. A crash before the next flush then leaves unreferenced units, which later
 // writes overwrite.
-func (a *Array) queueCommit(n *inode, state *fileState) error {
+func (a *Array) queueCommit(file *inode, state *fileState) error {
 	state.io.Lock()
 	defer state.io.Unlock()
 
-	if err := a.resumeWritesLocked(n, state); err != nil || !state.changed {
+	if err := a.resumeWritesLocked(file, state); err != nil || !state.changed {
 		return err
 	}
-	if isQueued, err := a.queueTailCommitLocked(n, state); isQueued || err != nil {
+	if isQueued, err := a.queueTailCommitLocked(file, state); isQueued || err != nil {
 		return err
 	}
 
-	if err := a.spillTailLocked(n, state); err != nil {
+	if err := a.spillTailLocked(file, state); err != nil {
 		return err
 	}
-	if err := a.flushAllBufferedStripesLocked(n, state); err != nil {
+	if err := a.flushAllBufferedStripesLocked(file, state); err != nil {
 		return err
 	}
 
 	// The units must be durable before the record is even queued: any other file's sync may then
 	// flush the log.
-	if err := a.syncStripeUnitsLocked(heldFile{n, state}); err != nil {
+	if err := a.syncStripeUnitsLocked(heldFile{file, state}); err != nil {
 		state.err = err
 		state.syncFailed = true
 		return err
 	}
-	state.err = a.queueStripeCommitLocked(n, state)
+	state.err = a.queueStripeCommitLocked(file, state)
 	return state.err
 }
 
 // syncStripeUnitsLocked syncs the stripe units of the files on all disks. The caller must hold
 // fileState.io of each.
 func (a *Array) syncStripeUnitsLocked(files ...heldFile) error {
-	err := a.forEachWritableDisk(func(m *memberDisk) error { return m.syncStripeUnitsLocked(files...) })
+	err := a.forEachWritableDisk(func(disk *memberDisk) error { return disk.syncStripeUnitsLocked(files...) })
 	return cmp.Or(err, a.checkAtMostOneDiskLost())
 }
 
 // queueStripeCommitLocked queues the record with the size and stripe locations of a file that has no
 // tail, and whose units are durable. The caller must hold fileState.io.
-func (a *Array) queueStripeCommitLocked(n *inode, state *fileState) error {
-	r := &logRecord{
+func (a *Array) queueStripeCommitLocked(file *inode, state *fileState) error {
+	record := &logRecord{
 		kind:  recFileSync,
-		id:    n.id,
+		id:    file.id,
 		size:  state.stripedSize,
-		time:  n.mod.Load(),
-		moves: diffStripeLocations(n.slotMap, state.slotMap),
+		time:  file.mod.Load(),
+		moves: diffStripeLocations(file.slotMap, state.slotMap),
 	}
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if err := a.applyAndQueueLogRecordLocked(r); err != nil {
+	if err := a.applyAndQueueLogRecordLocked(record); err != nil {
 		return err
 	}
 
 	// Update the inode directly too, because applying the log record does nothing if the file was
 	// deleted.
-	n.loggedSize, n.loggedTail, n.slotMap = r.size, "", state.slotMap
-	state.needTrim = state.needTrim || len(r.moves) > 0
-	state.markCommittedLocked(n, a.recorded)
+	file.loggedSize, file.loggedTail, file.slotMap = record.size, "", state.slotMap
+	state.needTrim = state.needTrim || len(record.moves) > 0
+	state.markCommittedLocked(file, a.recorded)
 	return nil
 }
 
 // markCommittedLocked records that the log record with the given number has all changes of the file.
 // The caller must hold fileState.io.
-func (s *fileState) markCommittedLocked(n *inode, record uint64) {
+func (s *fileState) markCommittedLocked(file *inode, record uint64) {
 	s.commitRecord = record
 	s.changed, s.stripesChanged = false, false
-	s.unloggedFrom = n.size.Load()
+	s.unloggedFrom = file.size.Load()
 	s.usedSlots = nil
 }
 
@@ -457,14 +465,14 @@ func (a *Array) completeCommitLocked(state *fileState) error {
 // diffStripeLocations returns the stripes whose location changed, as a flat list of pairs: stripe
 // number, new slot.
 func diffStripeLocations(oldSlots, newSlots map[int64]int64) (moves []int64) {
-	for s, slot := range newSlots {
-		if have, ok := oldSlots[s]; !ok || have != slot {
-			moves = append(moves, s, slot)
+	for stripe, slot := range newSlots {
+		if oldSlot, ok := oldSlots[stripe]; !ok || oldSlot != slot {
+			moves = append(moves, stripe, slot)
 		}
 	}
-	for s := range oldSlots {
-		if _, ok := newSlots[s]; !ok {
-			moves = append(moves, s, homeSlot)
+	for stripe := range oldSlots {
+		if _, ok := newSlots[stripe]; !ok {
+			moves = append(moves, stripe, homeSlot)
 		}
 	}
 	return moves

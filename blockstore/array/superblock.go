@@ -62,8 +62,14 @@ type diskEntry struct {
 
 func (s *superblock) encode() []byte {
 	table := [][]any{}
-	for _, t := range s.table {
-		table = append(table, []any{string(t.id[:]), t.dir, uint64(t.state), t.firstNewID, t.rebuiltID})
+	for _, entry := range s.table {
+		table = append(table, []any{
+			string(entry.id[:]),
+			entry.dir,
+			uint64(entry.state),
+			entry.firstNewID,
+			entry.rebuiltID,
+		})
 	}
 
 	version := byte(superblockVersion)
@@ -76,24 +82,29 @@ func (s *superblock) encode() []byte {
 }
 
 func decodeSuperblock(b []byte) (*superblock, error) {
-	head := len(superblockMagic) + 1
-	if len(b) < head+4 || string(b[:len(superblockMagic)]) != superblockMagic {
+	headerSize := len(superblockMagic) + 1
+	if len(b) < headerSize+4 || string(b[:len(superblockMagic)]) != superblockMagic {
 		return nil, errors.New("not the superblock of an array")
 	}
 	version := b[len(superblockMagic)]
 	if version != superblockVersion && version != superblockVersionTails {
-		return nil, fmt.Errorf("unsupported superblock version %d (this program reads up to %d)", version, superblockVersionTails)
+		return nil, fmt.Errorf("unsupported superblock version %d (this program reads up to %d)",
+			version, superblockVersionTails)
 	}
 	body := b[:len(b)-4]
 	if !endsWithChecksum(b) {
 		return nil, errors.New("superblock checksum mismatch")
 	}
-	s := &superblock{logsTails: version == superblockVersionTails}
-	if !s.decodeFields(body[head:]) || len(s.table) < MinMembers || len(s.table) > MaxMembers ||
-		s.diskIndex < 0 || s.diskIndex >= len(s.table) || s.unit <= 0 || s.unit > maxUnit || s.unit%512 != 0 {
+
+	super := &superblock{logsTails: version == superblockVersionTails}
+	isWellFormed := super.decodeFields(body[headerSize:])
+	hasValidTable := len(super.table) >= MinMembers && len(super.table) <= MaxMembers
+	hasValidIndex := super.diskIndex >= 0 && super.diskIndex < len(super.table)
+	hasValidUnit := super.unit > 0 && super.unit <= maxUnit && super.unit%512 == 0
+	if !isWellFormed || !hasValidTable || !hasValidIndex || !hasValidUnit {
 		return nil, fmt.Errorf("superblock: %w", errDecode)
 	}
-	return s, nil
+	return super, nil
 }
 
 // endsWithChecksum reports whether b ends with the CRC32C of its other bytes.
@@ -122,15 +133,17 @@ func (s *superblock) decodeFields(b []byte) bool {
 		decodeElements(elements, &array, &self, &s.diskIndex, &s.unit, &s.events, &table) != nil {
 		return false
 	}
-	for _, entry := range table {
-		var t diskEntry
+
+	for _, fields := range table {
+		var entry diskEntry
 		var id string
 		var state uint64
-		if decodeElements(entry, &id, &t.dir, &state, &t.firstNewID, &t.rebuiltID) != nil || !t.id.set(id) {
+		err := decodeElements(fields, &id, &entry.dir, &state, &entry.firstNewID, &entry.rebuiltID)
+		if err != nil || !entry.id.set(id) {
 			return false
 		}
-		t.state = State(state)
-		s.table = append(s.table, t)
+		entry.state = State(state)
+		s.table = append(s.table, entry)
 	}
 	return s.array.set(array) && s.self.set(self)
 }
@@ -147,8 +160,8 @@ func haveSameMemberDisks(a, b *superblock) bool {
 	if a.events != b.events || len(a.table) != len(b.table) {
 		return false
 	}
-	for i, t := range a.table {
-		if o := b.table[i]; t.id != o.id || t.state != o.state {
+	for i, entry := range a.table {
+		if other := b.table[i]; entry.id != other.id || entry.state != other.state {
 			return false
 		}
 	}
@@ -188,31 +201,37 @@ func (s *superblock) listsDiskAsUsable(id uuid) bool {
 // show which are missing. This happens only with two lost disks, and the result is ErrLost.
 func chooseAuthoritativeSuperblock(supers []*superblock) (*superblock, error) {
 	var best *superblock
-	bestValid := false
+	isBestValid := false
 	var valid []*superblock
-	for _, s := range supers {
-		if t := s.findDisk(s.self); t == nil || t.state != Active {
+	for _, super := range supers {
+		if entry := super.findDisk(super.self); entry == nil || entry.state != Active {
 			continue // ignore the superblock of a disk that is rebuilding or failed
 		}
-		ok := true
-		for _, o := range supers {
-			if o.self != s.self && s.listsDiskAsUsable(o.self) && !haveSameMemberDisks(s, o) && o.events != 0 {
-				if t := o.findDisk(o.self); t != nil && t.state == Active {
-					ok = false
+
+		isValid := true
+		for _, other := range supers {
+			dependsOnOther := other.self != super.self && super.listsDiskAsUsable(other.self)
+			if dependsOnOther && !haveSameMemberDisks(super, other) && other.events != 0 {
+				if entry := other.findDisk(other.self); entry != nil && entry.state == Active {
+					isValid = false
 				}
 			}
 		}
-		if ok {
-			valid = append(valid, s)
+
+		if isValid {
+			valid = append(valid, super)
 		}
-		if best == nil || (ok && !bestValid) || (ok == bestValid && s.events > best.events) {
-			best, bestValid = s, ok
+		if best == nil || (isValid && !isBestValid) || (isValid == isBestValid && super.events > best.events) {
+			best, isBestValid = super, isValid
 		}
 	}
-	for _, s := range valid {
-		if best != s && !haveSameMemberDisks(best, s) && listsDiskAsFailed(best, s.self) && listsDiskAsFailed(s, best.self) {
-			return nil, fmt.Errorf("%s and %s each record the other as failed: one is stale, and the disks that could show which are missing: %w",
-				best.directoryOfThisDisk(), s.directoryOfThisDisk(), ErrLost)
+
+	for _, super := range valid {
+		blameEachOther := listsDiskAsFailed(best, super.self) && listsDiskAsFailed(super, best.self)
+		if best != super && !haveSameMemberDisks(best, super) && blameEachOther {
+			return nil, fmt.Errorf("%s and %s each record the other as failed: "+
+				"one is stale, and the disks that could show which are missing: %w",
+				best.directoryOfThisDisk(), super.directoryOfThisDisk(), ErrLost)
 		}
 	}
 	if best == nil {
@@ -259,32 +278,37 @@ func (d *dirInfo) diskID() uuid {
 
 // inspectDiskDir determines whether a directory is a disk of some array, empty, or unusable. It
 // modifies nothing.
-func inspectDiskDir(f vfs.FS, m Member, spare bool) *dirInfo {
-	x := &dirInfo{Member: m, fs: f, spare: spare}
-	s, isCorrupt, err := readSuperblock(f, m.Dir)
+func inspectDiskDir(fsys vfs.FS, member Member, spare bool) *dirInfo {
+	info := &dirInfo{Member: member, fs: fsys, spare: spare}
+	super, isCorrupt, err := readSuperblock(fsys, member.Dir)
 	if !errors.Is(err, fs.ErrNotExist) {
-		x.super, x.hasCorruptSuperblock, x.err = s, isCorrupt, err
-		return x
+		info.super, info.hasCorruptSuperblock, info.err = super, isCorrupt, err
+		return info
 	}
-	entries, err := f.ReadDir(m.Dir)
+
+	entries, err := fsys.ReadDir(member.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		x.empty = true
-		return x
+		info.empty = true
+		return info
 	}
 	if err != nil {
-		x.err = err
-		return x
+		info.err = err
+		return info
 	}
-	for _, e := range entries {
-		if !isIgnorableDirEntry(f, m.Dir, e) {
-			x.err = configError{fmt.Errorf("it is not empty (%s) and has no superblock of an array", e.Name)}
+
+	for _, entry := range entries {
+		if !isIgnorableDirEntry(fsys, member.Dir, entry) {
+			info.err = configError{fmt.Errorf("it is not empty (%s) and has no superblock of an array",
+				entry.Name)}
 			// A disk that has lost its superblock is identified by its log, as if it were corrupt.
-			x.hasCorruptSuperblock = slices.ContainsFunc(entries, func(e vfs.Entry) bool { return e.Name == metaDir })
-			return x
+			info.hasCorruptSuperblock = slices.ContainsFunc(entries, func(entry vfs.Entry) bool {
+				return entry.Name == metaDir
+			})
+			return info
 		}
 	}
-	x.empty = true
-	return x
+	info.empty = true
+	return info
 }
 
 // isIgnorableDirEntry reports whether e can be ignored when deciding if a disk's directory is

@@ -17,33 +17,35 @@ import (
 // It finds latent corruption in units, such as parity, that are read only after another unit is
 // lost.
 func (a *Array) Verify(ctx context.Context) (Report, error) {
-	var rep Report
+	var report Report
 	if err := a.VerifyMetadata(); err != nil {
-		return rep, err
+		return report, err
 	}
+
 	for _, id := range a.listFilesToVerify() {
-		n, w := a.acquireFileReference(id)
-		if n == nil {
+		file, state := a.acquireFileReference(id)
+		if file == nil {
 			continue
 		}
-		err := a.verifyFile(ctx, n, w, &rep, nil)
-		if rerr := a.dropFileReference(n, w); err == nil {
-			err = rerr
+		err := a.verifyFile(ctx, file, state, &report, nil)
+		if dropErr := a.dropFileReference(file, state); err == nil {
+			err = dropErr
 		}
 		if err != nil {
-			return rep, err
+			return report, err
 		}
-		rep.Files++
+		report.Files++
 	}
-	return rep, a.flushMetadataLog() // persist any disk failures found during verification
+
+	return report, a.flushMetadataLog() // persist any disk failures found during verification
 }
 
 // listFilesToVerify returns the sorted IDs of the files that are not quarantined.
 func (a *Array) listFilesToVerify() (ids []uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for id, n := range a.tree.files {
-		if !n.isQuarantined {
+	for id, file := range a.tree.files {
+		if !file.isQuarantined {
 			ids = append(ids, id)
 		}
 	}
@@ -66,13 +68,16 @@ func (a *Array) VerifyMetadata() error {
 	if err := a.forEachWritableDisk(a.verifySuperblock); err != nil {
 		return err
 	}
-	for _, m := range a.memberDisks() {
-		if !m.isWritable() {
+
+	for _, disk := range a.memberDisks() {
+		if !disk.isWritable() {
 			continue
 		}
-		if log, _, err := findNewestMetadataLog(m.fs, m.dir, a.id); err == nil && log.seq == a.seq {
+		if log, _, err := findNewestMetadataLog(disk.fs, disk.dir, a.id); err == nil && log.seq == a.seq {
 			continue
 		}
+
+		// A checkpoint replaces the logs of all disks, so the others need no check.
 		if err := a.persistDiskFailuresLocked(); err != nil {
 			return err
 		}
@@ -86,27 +91,28 @@ func (a *Array) VerifyMetadata() error {
 // read.
 func (a *Array) VerifyFile(ctx context.Context, name string, throttle func(context.Context, int) error) error {
 	a.mu.Lock()
-	e, err := a.tree.lookup(name)
+	entry, err := a.tree.lookup(name)
 	var id uint64
-	if err == nil && !e.isDir() {
-		id = e.file.id
+	if err == nil && !entry.isDir() {
+		id = entry.file.id
 	}
 	a.mu.Unlock()
 	if err != nil {
 		return wrapPathError("verify", name, err)
 	}
-	n, w := a.acquireFileReference(id)
-	if n == nil {
+
+	file, state := a.acquireFileReference(id)
+	if file == nil {
 		return nil // the file was removed concurrently
 	}
-	err = a.verifyFile(ctx, n, w, &Report{}, throttle)
-	return errors.Join(err, a.dropFileReference(n, w))
+	err = a.verifyFile(ctx, file, state, &Report{}, throttle)
+	return errors.Join(err, a.dropFileReference(file, state))
 }
 
 // CountActiveDisks returns the number of disks that hold all their stripe units. It does no I/O.
 func (a *Array) CountActiveDisks() (count int) {
-	for _, m := range a.memberDisks() {
-		if m.hasState(Active) {
+	for _, disk := range a.memberDisks() {
+		if disk.hasState(Active) {
 			count++
 		}
 	}
@@ -117,20 +123,22 @@ func (a *Array) CountActiveDisks() (count int) {
 // the named file. It reads no data, and a concurrent change may mislead it. VerifyFile repairs it.
 func (a *Array) LacksStripeUnits(name string) bool {
 	a.mu.Lock()
-	e, err := a.tree.lookup(name)
-	if err != nil || e.isDir() {
+	entry, err := a.tree.lookup(name)
+	if err != nil || entry.isDir() {
 		a.mu.Unlock()
 		return false
 	}
-	id := e.file.id
-	size, slotMap := e.file.loggedSize, e.file.slotMap
+	id := entry.file.id
+	size, slotMap := entry.file.loggedSize, entry.file.slotMap
 	a.mu.Unlock()
-	for _, m := range a.memberDisks() {
-		for fileKind, want := range a.computeUnitFileSizes(id, size, slotMap, m.diskIndex) {
-			if want == 0 || !m.hasState(Active) {
+
+	for _, disk := range a.memberDisks() {
+		for fileKind, minSize := range a.computeUnitFileSizes(id, size, slotMap, disk.diskIndex) {
+			if minSize == 0 || !disk.hasState(Active) {
 				continue
 			}
-			if have, err := m.fs.Stat(stripeUnitPath(m.dir, id, fileKind)); err != nil || have.Size < want {
+			stat, err := disk.fs.Stat(stripeUnitPath(disk.dir, id, fileKind))
+			if err != nil || stat.Size < minSize {
 				return true
 			}
 		}
@@ -139,7 +147,9 @@ func (a *Array) LacksStripeUnits(name string) bool {
 }
 
 // computeUnitFileSizes returns the least sizes of a file's main and copy-on-write files on one disk.
-func (a *Array) computeUnitFileSizes(id uint64, size int64, slotMap map[int64]int64, diskIndex int) (sizes [2]int64) {
+func (a *Array) computeUnitFileSizes(
+	id uint64, size int64, slotMap map[int64]int64, diskIndex int,
+) (sizes [2]int64) {
 	for stripe := int64(0); stripe*a.geo.StripeBytes() < size; stripe++ {
 		dataIndex := a.geo.DataIndex(a.stripeIndexForParityRotation(id, stripe), diskIndex)
 		if length := a.stripeUnitLength(dataIndex, size-stripe*a.geo.StripeBytes()); length > 0 {
@@ -150,16 +160,20 @@ func (a *Array) computeUnitFileSizes(id uint64, size int64, slotMap map[int64]in
 	return sizes
 }
 
-func (a *Array) verifyFile(ctx context.Context, n *inode, state *fileState, rep *Report, throttle func(context.Context, int) error) error {
-	knownCorrupt := len(rep.Corrupt)
-	for first := int64(0); ; first += int64(a.rows) {
+func (a *Array) verifyFile(
+	ctx context.Context, file *inode, state *fileState, report *Report,
+	throttle func(context.Context, int) error,
+) error {
+	knownCorrupt := len(report.Corrupt)
+	for firstStripe := int64(0); ; firstStripe += int64(a.rows) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		before := rep.Bytes
-		more, err := a.verifyStripeGroup(n, state, first, rep)
+
+		bytesBefore := report.Bytes
+		more, err := a.verifyStripeGroup(file, state, firstStripe, report)
 		if err == nil && throttle != nil {
-			err = throttle(ctx, int(rep.Bytes-before))
+			err = throttle(ctx, int(report.Bytes-bytesBefore))
 		}
 		if err != nil {
 			return err
@@ -168,15 +182,16 @@ func (a *Array) verifyFile(ctx context.Context, n *inode, state *fileState, rep 
 			break
 		}
 	}
-	if len(rep.Corrupt) == knownCorrupt {
-		a.corruptFiles.Delete(n.id) // an earlier error was transient
+
+	if len(report.Corrupt) == knownCorrupt {
+		a.corruptFiles.Delete(file.id) // an earlier error was transient
 	}
 	return nil
 }
 
 // recordCorruptStripe counts an unrecoverable stripe of a file.
-func (a *Array) recordCorruptStripe(n *inode) {
-	count, _ := a.corruptFiles.LoadOrStore(n.id, new(atomic.Int64))
+func (a *Array) recordCorruptStripe(file *inode) {
+	count, _ := a.corruptFiles.LoadOrStore(file.id, new(atomic.Int64))
 	count.(*atomic.Int64).Add(1)
 }
 
@@ -184,7 +199,7 @@ func (a *Array) recordCorruptStripe(n *inode) {
 // the files that are removed or quarantined. The caller must hold a.mu.
 func (a *Array) countCorruptStripesLocked() (total int64) {
 	for id, count := range a.corruptFiles.Range {
-		if n := a.tree.files[id.(uint64)]; n == nil || n.isQuarantined {
+		if file := a.tree.files[id.(uint64)]; file == nil || file.isQuarantined {
 			a.corruptFiles.Delete(id)
 		} else {
 			total += count.(*atomic.Int64).Load()
@@ -194,77 +209,96 @@ func (a *Array) countCorruptStripesLocked() (total int64) {
 }
 
 // verifyStripeGroup verifies a group of consecutive stripes and reports whether the file has more.
-func (a *Array) verifyStripeGroup(n *inode, state *fileState, firstStripe int64, rep *Report) (more bool, err error) {
+func (a *Array) verifyStripeGroup(
+	file *inode, state *fileState, firstStripe int64, report *Report,
+) (more bool, err error) {
 	state.io.Lock()
 	defer state.io.Unlock()
-	v, need := a.writtenStripeLayoutLocked(n, state)
+
+	view, bytesToVerify := a.writtenStripeLayoutLocked(file, state)
 	if a.checkWritableLocked(state) != nil {
-		v, need = a.loggedStripeLayoutLocked(n, state)
+		view, bytesToVerify = a.loggedStripeLayoutLocked(file, state)
 	}
-	g := a.newStripeGroup(firstStripe)
-	defer a.freeStripeGroup(g)
-	var infos [maxRows]stripeReadResult
-	a.readStripes(n, state, g, 0, a.rows, v.slotMap, func(r, _ int) bool { return need(firstStripe+int64(r)) > 0 }, &infos)
-	for r := range a.rows {
-		if length := need(firstStripe + int64(r)); length > 0 {
-			rep.Stripes++
-			if err := a.verifyStripe(n, state, g, r, length, v, &infos[r], rep); err != nil {
+
+	group := a.newStripeGroup(firstStripe)
+	defer a.freeStripeGroup(group)
+	var results [maxRows]stripeReadResult
+	isNeeded := func(row, _ int) bool { return bytesToVerify(firstStripe+int64(row)) > 0 }
+	a.readStripes(file, state, group, 0, a.rows, view.slotMap, isNeeded, &results)
+
+	for row := range a.rows {
+		if length := bytesToVerify(firstStripe + int64(row)); length > 0 {
+			report.Stripes++
+			if err := a.verifyStripe(file, state, group, row, length, view, &results[row], report); err != nil {
 				return false, err
 			}
 		}
 	}
-	return (firstStripe+int64(a.rows))*a.geo.StripeBytes() < v.size, nil
+	return (firstStripe+int64(a.rows))*a.geo.StripeBytes() < view.size, nil
 }
 
 // verifyStripe checks a stripe that has been read, and repairs a single bad unit in place. The
 // overwrite is crash-safe: the unit is already bad, so a torn write makes nothing worse.
-func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int, minStripeLen int64, v fileView, result *stripeReadResult, rep *Report) error {
+func (a *Array) verifyStripe(
+	file *inode, state *fileState, group *stripeGroup, row int, minStripeLen int64,
+	view fileView, result *stripeReadResult, report *Report,
+) error {
 	if err := result.checkDescriptors(); err != nil {
 		return err
 	}
-	stripe := g.first + int64(row)
-	a.markBadStripeUnits(g, n.id, row, result)
-	for p := range result.units {
-		if result.units[p].state == unitGood {
-			rep.Bytes += unitHeader + a.stripeUnitLength(a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), p), result.fill)
+
+	stripe := group.first + int64(row)
+	a.markBadStripeUnits(group, file.id, row, result)
+	for diskIndex := range result.units {
+		if result.units[diskIndex].state == unitGood {
+			dataIndex := a.geo.DataIndex(a.stripeIndexForParityRotation(file.id, stripe), diskIndex)
+			report.Bytes += unitHeader + a.stripeUnitLength(dataIndex, result.fill)
 		}
 	}
+
 	asRead := result.units
-	rebuilt, err := a.reconstructStripeUnit(g, n.id, row, result, minStripeLen)
-	if err == nil && rebuilt < 0 && !a.parityChecksumMatchesData(n.id, stripe, result) {
+	rebuiltIndex, err := a.reconstructStripeUnit(group, file.id, row, result, minStripeLen)
+	if err == nil && rebuiltIndex < 0 && !a.parityChecksumMatchesData(file.id, stripe, result) {
 		err = errParityMismatch
 	}
 	if err != nil {
-		a.recordCorruptStripe(n)
-		name := a.filePathForMessages(n)
-		rep.Corrupt = append(rep.Corrupt, CorruptStripe{File: name, Stripe: stripe, Offset: stripe * a.geo.StripeBytes(), Err: err})
+		a.recordCorruptStripe(file)
+		name := a.filePathForMessages(file)
+		report.Corrupt = append(report.Corrupt, CorruptStripe{
+			File:   name,
+			Stripe: stripe,
+			Offset: stripe * a.geo.StripeBytes(),
+			Err:    err,
+		})
 		a.emitEvent(Event{Kind: StripeCorrupt, File: name, Err: err})
 		return nil
 	}
-	if rebuilt < 0 {
+
+	if rebuiltIndex < 0 {
 		return nil
 	}
-	m := a.memberDisks()[rebuilt]
-	if asRead[rebuilt].state == unitUnread || !m.hasAllStripeUnitsOfFile(n.id) {
+	disk := a.memberDisks()[rebuiltIndex]
+	if asRead[rebuiltIndex].state == unitUnread || !disk.hasAllStripeUnitsOfFile(file.id) {
 		return nil // the disk is missing or was still being rebuilt, so there is nothing to repair
 	}
-	a.recordBadUnit(stripeID{n.id, stripe}, result)
+	a.recordBadUnit(stripeID{file.id, stripe}, result)
 
-	g.fill[row] = result.fill
-	var rows [maxRows]bool
-	rows[row] = true
-	err = a.writeStripeUnitsToDisk(n, state, g, &rows, v.slotMap, m)
+	group.fill[row] = result.fill
+	var rowsToWrite [maxRows]bool
+	rowsToWrite[row] = true
+	err = a.writeStripeUnitsToDisk(file, state, group, &rowsToWrite, view.slotMap, disk)
 	if err == nil || isOutOfResources(err) {
 		// A short write may have fixed the cached unit, which no later scrub would then repair.
-		err = cmp.Or(m.syncStripeUnitsLocked(heldFile{n, state}), err)
+		err = cmp.Or(disk.syncStripeUnitsLocked(heldFile{file, state}), err)
 	}
 	if err != nil {
-		return a.markDiskFailed(m, err)
+		return a.markDiskFailed(disk, err)
 	}
-	rep.Repaired++
+
+	report.Repaired++
 	a.repaired.Add(1)
-	m.badUnits.markRepaired(stripeID{n.id, stripe})
-	a.emitEvent(Event{Kind: UnitRepaired, Dir: m.dir, File: a.filePathForMessages(n)})
+	disk.badUnits.markRepaired(stripeID{file.id, stripe})
+	a.emitEvent(Event{Kind: UnitRepaired, Dir: disk.dir, File: a.filePathForMessages(file)})
 	return nil
 }
 
@@ -272,12 +306,13 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 // checksums of the stripe units. This works because the CRC of an XOR can be computed from the CRCs
 // and lengths of its inputs.
 func (a *Array) parityChecksumMatchesData(fileID uint64, stripe int64, result *stripeReadResult) bool {
-	col := a.stripeIndexForParityRotation(fileID, stripe)
+	rotation := a.stripeIndexForParityRotation(fileID, stripe)
 	sums := make([]raid.Sum, 0, raid.MaxData)
 	for i := range a.geo.Data {
 		if length := a.stripeUnitLength(i, result.fill); length > 0 {
-			sums = append(sums, raid.Sum{CRC: result.units[a.geo.DataMember(col, i)].crc, Length: length})
+			crc := result.units[a.geo.DataMember(rotation, i)].crc
+			sums = append(sums, raid.Sum{CRC: crc, Length: length})
 		}
 	}
-	return raid.ParityCRC(sums...).CRC == result.units[a.geo.ParityMember(col)].crc
+	return raid.ParityCRC(sums...).CRC == result.units[a.geo.ParityMember(rotation)].crc
 }
