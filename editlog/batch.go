@@ -74,7 +74,12 @@ func (b *Batch) SetRaftEntry(e Entry) {
 
 func decodeRaftEntry(b []byte) Entry {
 	le := binary.LittleEndian
-	return Entry{Index: le.Uint64(b), Term: le.Uint64(b[8:]), Kind: le.Uint16(b[16:]), Voters: le.Uint16(b[18:])}
+	return Entry{
+		Index:  le.Uint64(b),
+		Term:   le.Uint64(b[8:]),
+		Kind:   le.Uint16(b[16:]),
+		Voters: le.Uint16(b[18:]),
+	}
 }
 
 // SetDigestMark stores a hash of the namespace state in the batch. It must be called before Add.
@@ -89,16 +94,18 @@ func (b *Batch) SetDigestMark(m DigestMark) {
 
 // Add copies a record into the batch. It returns an error and leaves the batch unchanged if the
 // record exceeds dfs.MaxRecord bytes or the batch would exceed MaxBatchBytes.
-func (b *Batch) Add(rec []byte) error {
-	if len(rec) > dfs.MaxRecord {
-		return dfs.Errorf(dfs.IllegalArgument, "editlog: record of %d bytes is over the limit of %d", len(rec), dfs.MaxRecord)
+func (b *Batch) Add(record []byte) error {
+	if len(record) > dfs.MaxRecord {
+		return dfs.Errorf(dfs.IllegalArgument, "editlog: record of %d bytes is over the limit of %d",
+			len(record), dfs.MaxRecord)
 	}
-	if b.Size()+len(rec)+binary.MaxVarintLen32 > MaxBatchBytes {
+	if b.Size()+len(record)+binary.MaxVarintLen32 > MaxBatchBytes {
 		return dfs.Errorf(dfs.IllegalArgument, "editlog: batch is full")
 	}
+
 	b.stripPadding()
-	b.buf = binary.AppendUvarint(b.buf, uint64(len(rec)))
-	b.buf = append(b.buf, rec...)
+	b.buf = binary.AppendUvarint(b.buf, uint64(len(record)))
+	b.buf = append(b.buf, record...)
 	b.count++
 	return nil
 }
@@ -151,20 +158,24 @@ func (b *Batch) Size() int {
 func (b *Batch) Last() dfs.TxID { return b.first + dfs.TxID(b.count) - 1 }
 
 // padAndEncodeHeader pads the batch and encodes its header for writing at the given position.
-func (b *Batch) padAndEncodeHeader(p segmentPosition) {
+func (b *Batch) padAndEncodeHeader(position segmentPosition) {
 	b.stripPadding()
 	b.payload = len(b.buf) - batchHeaderSize
 	for len(b.buf)%batchAlign != 0 {
 		b.buf = append(b.buf, 0)
 	}
 
-	h := batchHeader{
-		payload: uint32(b.payload), first: b.first, count: b.count, flags: b.flags | p.flags,
-		syncMarker: p.syncMarker, offset: p.offset,
-		checksum: crc32.Checksum(b.buf[batchHeaderSize:], protocol.Castagnoli),
+	header := batchHeader{
+		payload:    uint32(b.payload),
+		first:      b.first,
+		count:      b.count,
+		flags:      b.flags | position.flags,
+		syncMarker: position.syncMarker,
+		offset:     position.offset,
+		checksum:   crc32.Checksum(b.buf[batchHeaderSize:], protocol.Castagnoli),
 	}
-	h.encode(b.buf, p.seed)
-	b.sealed, b.position = true, p
+	header.encode(b.buf, position.seed)
+	b.sealed, b.position = true, position
 }
 
 // stripPadding removes the padding added for writing, so that more records can be added.
@@ -200,26 +211,34 @@ func (r *Records) Last() dfs.TxID { return r.First + dfs.TxID(r.Count) - 1 }
 // All returns an iterator over the records, in order. The slices alias the Reader's buffer.
 func (r *Records) All() func(yield func(dfs.TxID, []byte) bool) {
 	return func(yield func(dfs.TxID, []byte) bool) {
-		body, tx := r.body, r.First
+		body, txid := r.body, r.First
 		for range r.Count {
-			n, w := binary.Uvarint(body) // the record lengths were validated when the batch was parsed
-			end := w + int(n)
-			if !yield(tx, body[w:end:end]) {
+			// The record lengths were validated when the batch was parsed.
+			length, prefixSize := binary.Uvarint(body)
+			end := prefixSize + int(length)
+			if !yield(txid, body[prefixSize:end:end]) {
 				return
 			}
 			body = body[end:]
-			tx++
+			txid++
 		}
 	}
 }
 
 // parseBatchPayload validates a batch's payload against its header and parses it without copying.
-func (r *Records) parseBatchPayload(h *batchHeader, payload []byte) error {
-	*r = Records{First: h.first, Count: int(h.count), Offset: h.offset, Bytes: h.paddedBatchSize(), AfterSync: h.syncMarker == h.offset}
-	if h.flags&^knownFlags != 0 {
-		return fmt.Errorf("unknown flags %#x", h.flags)
+func (r *Records) parseBatchPayload(header *batchHeader, payload []byte) error {
+	*r = Records{
+		First:     header.first,
+		Count:     int(header.count),
+		Offset:    header.offset,
+		Bytes:     header.paddedBatchSize(),
+		AfterSync: header.syncMarker == header.offset,
 	}
-	if h.flags&flagEntry != 0 {
+	if header.flags&^knownFlags != 0 {
+		return fmt.Errorf("unknown flags %#x", header.flags)
+	}
+
+	if header.flags&flagEntry != 0 {
 		if len(payload) < entrySize {
 			return fmt.Errorf("entry is truncated")
 		}
@@ -227,7 +246,7 @@ func (r *Records) parseBatchPayload(h *batchHeader, payload []byte) error {
 		r.Entry = &r.entry
 		payload = payload[entrySize:]
 	}
-	return r.parseDigestAndRecords(h.flags, h.count, payload)
+	return r.parseDigestAndRecords(header.flags, header.count, payload)
 }
 
 // AppendContents appends the records and the hash of the namespace state, if any, to dst, like
@@ -247,12 +266,13 @@ func (r *Records) SetContents(first dfs.TxID, contents []byte) error {
 	if len(contents) < 2 {
 		return fmt.Errorf("editlog: contents of %d bytes", len(contents))
 	}
-	count, w := binary.Uvarint(contents[1:])
-	if w <= 0 || count > uint64(len(contents)) || contents[0]&^flagMark != 0 {
+	count, countSize := binary.Uvarint(contents[1:])
+	if countSize <= 0 || count > uint64(len(contents)) || contents[0]&^flagMark != 0 {
 		return fmt.Errorf("editlog: contents have invalid flags %#x or record count %d", contents[0], count)
 	}
+
 	r.Count = int(count)
-	if err := r.parseDigestAndRecords(uint32(contents[0]), uint32(count), contents[1+w:]); err != nil {
+	if err := r.parseDigestAndRecords(uint32(contents[0]), uint32(count), contents[1+countSize:]); err != nil {
 		return fmt.Errorf("editlog: contents: %w", err)
 	}
 	return nil
@@ -273,11 +293,11 @@ func (r *Records) parseDigestAndRecords(flags, numRecords uint32, payload []byte
 
 	r.body = payload
 	for i := range numRecords {
-		n, w := binary.Uvarint(payload)
-		if w <= 0 || n > uint64(len(payload)-w) {
+		length, prefixSize := binary.Uvarint(payload)
+		if prefixSize <= 0 || length > uint64(len(payload)-prefixSize) {
 			return fmt.Errorf("record %d of %d extends past the end of the batch", i+1, numRecords)
 		}
-		payload = payload[w+int(n):]
+		payload = payload[prefixSize+int(length):]
 	}
 	if len(payload) != 0 {
 		return fmt.Errorf("%d trailing bytes after %d records", len(payload), numRecords)

@@ -24,7 +24,8 @@ type VersionError struct {
 }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("editlog: %s: unsupported version %d (this program reads %d to %d): run the newer release that wrote it",
+	return fmt.Sprintf("editlog: %s: unsupported version %d (this program reads %d to %d): "+
+		"run the newer release that wrote it",
 		e.Segment, e.Version, versionStandalone, Version)
 }
 
@@ -35,7 +36,8 @@ type ClusterError struct {
 }
 
 func (e *ClusterError) Error() string {
-	return fmt.Sprintf("editlog: %s belongs to cluster %s pool %s namespace %d, not to cluster %s pool %s namespace %d",
+	return fmt.Sprintf("editlog: %s belongs to cluster %s pool %s namespace %d, "+
+		"not to cluster %s pool %s namespace %d",
 		e.Segment, e.Got.ClusterID, e.Got.PoolID, e.Got.NamespaceID,
 		e.Want.ClusterID, e.Want.PoolID, e.Want.NamespaceID)
 }
@@ -51,7 +53,8 @@ type CorruptError struct {
 }
 
 func (e *CorruptError) Error() string {
-	return fmt.Sprintf("editlog: %s: corrupt at offset %d, transaction %d: %v", e.Segment, e.Offset, e.TxID, e.Err)
+	return fmt.Sprintf("editlog: %s: corrupt at offset %d, transaction %d: %v",
+		e.Segment, e.Offset, e.TxID, e.Err)
 }
 
 func (e *CorruptError) Unwrap() error { return e.Err }

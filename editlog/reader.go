@@ -62,7 +62,9 @@ func OpenReader(fs vfs.FS, dir string, seg Segment, want *dfs.ClusterInfo) (*Rea
 }
 
 // newSegmentReader reads and validates the segment header, and returns a Reader for the batches.
-func newSegmentReader(file io.ReaderAt, fileSize int64, seg Segment, wantCluster *dfs.ClusterInfo) (*Reader, error) {
+func newSegmentReader(
+	file io.ReaderAt, fileSize int64, seg Segment, wantCluster *dfs.ClusterInfo,
+) (*Reader, error) {
 	r := &Reader{file: file, seg: seg, size: fileSize, readSize: readAheadSize}
 	head := make([]byte, min(fileSize, headerSize))
 	if err := vfs.ReadFull(file, head, 0); err != nil {
@@ -89,8 +91,11 @@ func newSegmentReader(file io.ReaderAt, fileSize int64, seg Segment, wantCluster
 	if seg.First == 0 {
 		r.seg.First = r.header.First
 	} else if seg.First != r.header.First {
-		return nil, &CorruptError{Segment: seg.Name, TxID: seg.First,
-			Err: corruptionErrorf("header has first transaction %d", r.header.First)}
+		return nil, &CorruptError{
+			Segment: seg.Name,
+			TxID:    seg.First,
+			Err:     corruptionErrorf("header has first transaction %d", r.header.First),
+		}
 	}
 
 	r.offset, r.next = headerSize, r.header.First
@@ -134,12 +139,12 @@ func (r *Reader) readNextBatch() (*Records, error) {
 	if err != nil {
 		return nil, err
 	}
-	var h batchHeader
-	if !h.decode(b, r.seed, r.offset) {
+	var header batchHeader
+	if !header.decode(b, r.seed, r.offset) {
 		return nil, r.classifyEndOfLog("batch header is invalid")
 	}
 
-	size := h.paddedBatchSize()
+	size := header.paddedBatchSize()
 	if size > r.size-r.offset {
 		return nil, r.classifyEndOfLog("batch extends past the end of the file")
 	}
@@ -147,24 +152,26 @@ func (r *Reader) readNextBatch() (*Records, error) {
 		return nil, err
 	}
 	body := b[batchHeaderSize:]
-	if sum := crc32.Checksum(body, protocol.Castagnoli); sum != h.checksum {
-		return nil, r.classifyEndOfLog(fmt.Sprintf("batch checksum is %08x, computed %08x", h.checksum, sum))
+	if sum := crc32.Checksum(body, protocol.Castagnoli); sum != header.checksum {
+		return nil, r.classifyEndOfLog(fmt.Sprintf("batch checksum is %08x, computed %08x", header.checksum, sum))
 	}
 
 	// The checksum matches, so any error from here on is corruption rather than a torn write.
-	if h.first != r.next {
-		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("batch begins with transaction %d", h.first))
+	if header.first != r.next {
+		cause := corruptionErrorf("batch begins with transaction %d", header.first)
+		return nil, r.corruptErrorAtCurrentOffset(cause)
 	}
-	if err := r.recs.parseBatchPayload(&h, body[:h.payload]); err != nil {
+	if err := r.recs.parseBatchPayload(&header, body[:header.payload]); err != nil {
 		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("%v", err))
 	}
 	if r.seg.Last != 0 && r.recs.Last() > r.seg.Last {
-		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("segment continues to transaction %d", r.recs.Last()))
+		cause := corruptionErrorf("segment continues to transaction %d", r.recs.Last())
+		return nil, r.corruptErrorAtCurrentOffset(cause)
 	}
 
 	r.offset += size
 	r.next = r.recs.Last() + 1
-	r.prealloc.updateExpectedFileSize(r.offset, h.flags, r.recs.AfterSync)
+	r.prealloc.updateExpectedFileSize(r.offset, header.flags, r.recs.AfterSync)
 	return &r.recs, nil
 }
 
@@ -174,15 +181,17 @@ func (r *Reader) ReadBatchAt(offset int64) (*Records, error) {
 	if offset < headerSize || offset+batchHeaderSize > r.size {
 		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("there is no batch at offset %d", offset))
 	}
+
 	b, err := r.readBufferedRange(offset, batchHeaderSize)
 	if err != nil {
 		return nil, err
 	}
-	var h batchHeader
-	if !h.decode(b, r.seed, offset) {
+	var header batchHeader
+	if !header.decode(b, r.seed, offset) {
 		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("batch header is invalid"))
 	}
-	r.next = h.first
+
+	r.next = header.first
 	return r.Next()
 }
 
@@ -224,7 +233,8 @@ func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 		if r.offset == r.size && r.next == r.seg.Last+1 {
 			return io.EOF
 		}
-		return r.corruptErrorAtCurrentOffset(corruptionErrorf("%s; a finalized segment must end exactly at transaction %d", whyInvalid, r.seg.Last))
+		return r.corruptErrorAtCurrentOffset(corruptionErrorf(
+			"%s; a finalized segment must end exactly at transaction %d", whyInvalid, r.seg.Last))
 	}
 
 	garbage, marker, err := r.scanTailForSyncMarker()
@@ -232,12 +242,18 @@ func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 	case err != nil:
 		return err
 	case marker.offset > 0:
-		return &CorruptError{Segment: r.seg.Name, Offset: r.offset, TxID: r.next, Durable: marker.first - 1,
-			Err: corruptionErrorf("%s; the batch at offset %d shows that it was durable", whyInvalid, marker.offset)}
+		return &CorruptError{
+			Segment: r.seg.Name,
+			Offset:  r.offset,
+			TxID:    r.next,
+			Durable: marker.first - 1,
+			Err: corruptionErrorf("%s; the batch at offset %d shows that it was durable",
+				whyInvalid, marker.offset),
+		}
 	case r.prealloc.known && r.size < r.prealloc.durable:
-		return r.corruptErrorAtCurrentOffset(
-			corruptionErrorf("the file is truncated: it has %d bytes, but had %d when its last readable batch was started", r.size, r.prealloc.durable),
-		)
+		return r.corruptErrorAtCurrentOffset(corruptionErrorf(
+			"the file is truncated: it has %d bytes, but had %d when its last readable batch was started",
+			r.size, r.prealloc.durable))
 	case garbage == 0:
 		return io.EOF
 	}
@@ -251,26 +267,26 @@ func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 //
 // It runs only once, at the end of an in-progress segment.
 func (r *Reader) scanTailForSyncMarker() (nonZeroLen int64, marker batchHeader, err error) {
-	var h batchHeader
+	var header batchHeader
 	for at := r.offset; at < r.size; {
 		n := int(min(readAheadSize, r.size-at))
-		b, err := r.readBufferedRange(at, n)
+		chunk, err := r.readBufferedRange(at, n)
 		if err != nil {
 			return 0, marker, err
 		}
 
-		if !isAllZeros(b) {
-			last := len(b)
-			for b[last-1] == 0 {
+		if !isAllZeros(chunk) {
+			last := len(chunk)
+			for chunk[last-1] == 0 {
 				last--
 			}
 			nonZeroLen = at + int64(last) - r.offset
 
-			for i := 0; i+batchHeaderSize <= len(b); i += batchAlign {
-				isHeader := binary.LittleEndian.Uint32(b[i:]) == batchMagic &&
-					h.decode(b[i:], r.seed, at+int64(i))
-				if isHeader && h.syncMarker > max(r.offset, marker.syncMarker) {
-					marker = h
+			for i := 0; i+batchHeaderSize <= len(chunk); i += batchAlign {
+				isHeader := binary.LittleEndian.Uint32(chunk[i:]) == batchMagic &&
+					header.decode(chunk[i:], r.seed, at+int64(i))
+				if isHeader && header.syncMarker > max(r.offset, marker.syncMarker) {
+					marker = header
 				}
 			}
 		}

@@ -46,14 +46,16 @@ func ParseSegmentName(name string) (seg Segment, ok bool) {
 		first, ok := parseTxID(rest)
 		return Segment{Name: name, First: first, InProgress: true}, ok
 	}
+
 	rest, found := strings.CutPrefix(name, segmentPrefix)
 	if !found {
 		return Segment{}, false
 	}
-	a, b, _ := strings.Cut(rest, "-")
-	first, ok1 := parseTxID(a)
-	last, ok2 := parseTxID(b)
-	if !ok1 || !ok2 || last < first {
+
+	firstDigits, lastDigits, _ := strings.Cut(rest, "-")
+	first, isFirstValid := parseTxID(firstDigits)
+	last, isLastValid := parseTxID(lastDigits)
+	if !isFirstValid || !isLastValid || last < first {
 		return Segment{}, false
 	}
 	return Segment{Name: name, First: first, Last: last}, true
@@ -74,18 +76,20 @@ func ListSegments(fs vfs.FS, dir string) ([]Segment, error) {
 	if err != nil {
 		return nil, fmt.Errorf("editlog: list: %w", err)
 	}
-	var segs []Segment
-	for _, e := range entries {
-		if seg, ok := ParseSegmentName(e.Name); ok && !e.Dir {
-			seg.Size = e.Size
-			segs = append(segs, seg)
+
+	var segments []Segment
+	for _, entry := range entries {
+		if seg, ok := ParseSegmentName(entry.Name); ok && !entry.Dir {
+			seg.Size = entry.Size
+			segments = append(segments, seg)
 		}
 	}
-	sort.SliceStable(segs, func(i, j int) bool {
-		if segs[i].First != segs[j].First {
-			return segs[i].First < segs[j].First
+
+	sort.SliceStable(segments, func(i, j int) bool {
+		if segments[i].First != segments[j].First {
+			return segments[i].First < segments[j].First
 		}
-		return !segs[i].InProgress && segs[j].InProgress
+		return !segments[i].InProgress && segments[j].InProgress
 	})
-	return segs, nil
+	return segments, nil
 }

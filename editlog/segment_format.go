@@ -100,11 +100,13 @@ func encodeSegmentHeader(h Header) []byte {
 	le.PutUint32(b[32:], h.Cluster.NamespaceID)
 	le.PutUint64(b[36:], uint64(h.Cluster.CTime))
 	le.PutUint64(b[fillOffset:], uint64(h.Fill))
-	p := idsOffset
+
+	offset := idsOffset
 	for _, id := range []string{h.Cluster.ClusterID, h.Cluster.PoolID} {
-		b[p] = byte(len(id))
-		p += 1 + copy(b[p+1:], id)
+		b[offset] = byte(len(id))
+		offset += 1 + copy(b[offset+1:], id)
 	}
+
 	le.PutUint32(b[headerCRC:], crc32.Checksum(b[:headerCRC], protocol.Castagnoli))
 	return b
 }
@@ -127,46 +129,50 @@ func matchesChecksumWithKnownVersion(header []byte) bool {
 
 // decodeSegmentHeader checks the magic number, the version and the checksum, in that order, and
 // decodes the header. It does not check which cluster the segment belongs to.
-func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) {
+func decodeSegmentHeader(b []byte) (header Header, headerChecksum uint32, err error) {
 	le := binary.LittleEndian
 	if len(b) < 12 || !bytes.Equal(b[:8], segmentMagic[:]) {
-		return h, 0, ErrNotEditLog
+		return header, 0, ErrNotEditLog
 	}
-	h.Version = le.Uint32(b[8:])
-	if h.Version > Version && matchesChecksumWithKnownVersion(b) {
-		return h, 0, corruptionErrorf("header has the corrupt version %d", h.Version)
+
+	header.Version = le.Uint32(b[8:])
+	if header.Version > Version && matchesChecksumWithKnownVersion(b) {
+		return header, 0, corruptionErrorf("header has the corrupt version %d", header.Version)
 	}
-	if h.Version > Version {
-		return h, 0, &VersionError{Version: h.Version}
+	if header.Version > Version {
+		return header, 0, &VersionError{Version: header.Version}
 	}
+
 	if len(b) < headerSize {
-		return h, 0, corruptionErrorf("header is truncated")
+		return header, 0, corruptionErrorf("header is truncated")
 	}
 	headerChecksum = crc32.Checksum(b[:headerCRC], protocol.Castagnoli)
 	if got := le.Uint32(b[headerCRC:]); got != headerChecksum {
-		return h, 0, corruptionErrorf("header checksum is %08x, computed %08x", got, headerChecksum)
+		return header, 0, corruptionErrorf("header checksum is %08x, computed %08x", got, headerChecksum)
 	}
-	if h.Version < versionStandalone {
-		return h, 0, &VersionError{Version: h.Version}
+	if header.Version < versionStandalone {
+		return header, 0, &VersionError{Version: header.Version}
 	}
-	h.First = dfs.TxID(le.Uint64(b[16:]))
-	h.Epoch = le.Uint64(b[24:])
-	h.Cluster.NamespaceID = le.Uint32(b[32:])
-	h.Cluster.CTime = int64(le.Uint64(b[36:]))
-	h.Fill = int64(le.Uint64(b[fillOffset:]))
-	p := idsOffset
-	for _, id := range []*string{&h.Cluster.ClusterID, &h.Cluster.PoolID} {
-		n := int(b[p])
-		if p+1+n > headerCRC {
-			return h, 0, corruptionErrorf("header holds an id of %d bytes", n)
+
+	header.First = dfs.TxID(le.Uint64(b[16:]))
+	header.Epoch = le.Uint64(b[24:])
+	header.Cluster.NamespaceID = le.Uint32(b[32:])
+	header.Cluster.CTime = int64(le.Uint64(b[36:]))
+	header.Fill = int64(le.Uint64(b[fillOffset:]))
+
+	offset := idsOffset
+	for _, id := range []*string{&header.Cluster.ClusterID, &header.Cluster.PoolID} {
+		length := int(b[offset])
+		if offset+1+length > headerCRC {
+			return header, 0, corruptionErrorf("header holds an id of %d bytes", length)
 		}
-		*id = string(b[p+1 : p+1+n])
-		p += 1 + n
-		if p >= headerCRC {
-			return h, 0, corruptionErrorf("header ids are too long")
+		*id = string(b[offset+1 : offset+1+length])
+		offset += 1 + length
+		if offset >= headerCRC {
+			return header, 0, corruptionErrorf("header ids are too long")
 		}
 	}
-	return h, headerChecksum, nil
+	return header, headerChecksum, nil
 }
 
 func validateClusterIDLengths(c dfs.ClusterInfo) error {
@@ -208,6 +214,7 @@ func (h *batchHeader) decode(b []byte, crcSeed uint32, offset int64) bool {
 	if le.Uint32(b) != batchMagic || le.Uint32(b[44:]) != crc32.Update(crcSeed, protocol.Castagnoli, b[:44]) {
 		return false
 	}
+
 	h.payload = le.Uint32(b[4:])
 	h.first = dfs.TxID(le.Uint64(b[8:]))
 	h.count = le.Uint32(b[16:])
@@ -215,7 +222,9 @@ func (h *batchHeader) decode(b []byte, crcSeed uint32, offset int64) bool {
 	h.syncMarker = int64(le.Uint64(b[24:]))
 	h.offset = int64(le.Uint64(b[32:]))
 	h.checksum = le.Uint32(b[40:])
-	return h.offset == offset && h.syncMarker >= headerSize && h.syncMarker <= offset && h.payload <= MaxBatchBytes
+
+	hasValidMarker := h.syncMarker >= headerSize && h.syncMarker <= offset
+	return h.offset == offset && hasValidMarker && h.payload <= MaxBatchBytes
 }
 
 // paddedBatchSize returns the length of the batch in the file, including header and padding.

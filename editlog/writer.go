@@ -93,7 +93,13 @@ func Create(fs vfs.FS, dir string, opt WriterOptions) (*Writer, error) {
 	if opt.Replicated {
 		version = Version
 	}
-	header := encodeSegmentHeader(Header{Version: version, First: opt.First, Epoch: opt.Epoch, Cluster: opt.Cluster, Fill: max(0, opt.PreallocSize)})
+	header := encodeSegmentHeader(Header{
+		Version: version,
+		First:   opt.First,
+		Epoch:   opt.Epoch,
+		Cluster: opt.Cluster,
+		Fill:    max(0, opt.PreallocSize),
+	})
 	_, seed, err := decodeSegmentHeader(header)
 	if err != nil {
 		return nil, fmt.Errorf("editlog: new header: %w", err)
@@ -114,8 +120,16 @@ func Create(fs vfs.FS, dir string, opt WriterOptions) (*Writer, error) {
 		return nil, fmt.Errorf("editlog: open new segment: %w", err)
 	}
 	return &Writer{
-		fs: fs, dir: dir, file: file, seed: seed, freeSpace: opt.FreeSpace,
-		first: opt.First, next: opt.First, offset: headerSize, preallocEnd: headerSize, preallocSize: opt.PreallocSize,
+		fs:           fs,
+		dir:          dir,
+		file:         file,
+		seed:         seed,
+		freeSpace:    opt.FreeSpace,
+		first:        opt.First,
+		next:         opt.First,
+		offset:       headerSize,
+		preallocEnd:  headerSize,
+		preallocSize: opt.PreallocSize,
 	}, nil
 }
 
@@ -323,7 +337,9 @@ func FinalizeAt(fs vfs.FS, dir string, seg Segment, end int64, last dfs.TxID) er
 //
 // Step 1 lets a reader distinguish this deliberate truncation from data loss. A crash between the
 // steps leaves an in-progress segment, which is finalized at the next startup.
-func finalizeSegment(fs vfs.FS, dir string, seg Segment, file vfs.File, seed uint32, end int64, last dfs.TxID) error {
+func finalizeSegment(
+	fs vfs.FS, dir string, seg Segment, file vfs.File, seed uint32, end int64, last dfs.TxID,
+) error {
 	var b Batch
 	b.Reset(last + 1)
 	b.padAndEncodeHeader(segmentPosition{seed: seed, flags: flagEndOfSegment, offset: end, syncMarker: end})

@@ -51,51 +51,54 @@ func ListImages(fs vfs.FS, dir string) ([]Image, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fsimage: list: %w", err)
 	}
-	var list []Image
-	for _, e := range entries {
-		if tx, ok := ParseImageFileName(e.Name); ok && !e.Dir {
-			list = append(list, Image{Name: e.Name, TxID: tx, Size: e.Size})
+
+	var images []Image
+	for _, entry := range entries {
+		if tx, ok := ParseImageFileName(entry.Name); ok && !entry.Dir {
+			images = append(images, Image{Name: entry.Name, TxID: tx, Size: entry.Size})
 		}
 	}
-	slices.SortFunc(list, func(a, b Image) int { return cmp.Compare(b.TxID, a.TxID) })
-	return list, nil
+	slices.SortFunc(images, func(a, b Image) int { return cmp.Compare(b.TxID, a.TxID) })
+	return images, nil
 }
 
 // Quarantine renames a corrupt file so that it is no longer treated as an image. It returns the new
 // name: the old one plus CorruptSuffix, plus a number if that name is taken.
 func Quarantine(fs vfs.FS, dir, name string) (string, error) {
-	to := name + CorruptSuffix
+	newName := name + CorruptSuffix
 	for i := 1; ; i++ {
-		_, err := fs.Stat(path.Join(dir, to))
+		_, err := fs.Stat(path.Join(dir, newName))
 		if errors.Is(err, iofs.ErrNotExist) {
 			break
 		}
 		if err != nil {
 			return "", fmt.Errorf("fsimage: quarantine: %w", err)
 		}
-		to = fmt.Sprintf("%s%s.%d", name, CorruptSuffix, i)
+		newName = fmt.Sprintf("%s%s.%d", name, CorruptSuffix, i)
 	}
-	err := fs.Rename(path.Join(dir, name), path.Join(dir, to))
+
+	err := fs.Rename(path.Join(dir, name), path.Join(dir, newName))
 	if err == nil {
 		err = fs.SyncDir(dir)
 	}
 	if err != nil {
 		return "", fmt.Errorf("fsimage: quarantine: %w", err)
 	}
-	return to, nil
+	return newName, nil
 }
 
 // PurgeOldImages removes all but the newest numToKeep images (at least one is kept). It returns the
 // retained images, newest first. They are intact even if it returns an error.
 func PurgeOldImages(fs vfs.FS, dir string, numToKeep int) (retained []Image, err error) {
-	list, err := ListImages(fs, dir)
+	images, err := ListImages(fs, dir)
 	if err != nil {
 		return nil, err
 	}
+
 	numToKeep = max(1, numToKeep)
-	retained = list[:min(numToKeep, len(list))]
+	retained = images[:min(numToKeep, len(images))]
 	var errs []error
-	for _, old := range list[len(retained):] {
+	for _, old := range images[len(retained):] {
 		if err := fs.Remove(path.Join(dir, old.Name)); err != nil {
 			errs = append(errs, fmt.Errorf("fsimage: purge: %w", err))
 			retained = append(retained, old)

@@ -100,7 +100,8 @@ type VersionError struct {
 }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("fsimage: %s: unsupported version %d (this program reads up to %d): run the newer release that wrote it",
+	return fmt.Sprintf("fsimage: %s: unsupported version %d (this program reads up to %d): "+
+		"run the newer release that wrote it",
 		e.Image, e.Version, Version)
 }
 
@@ -111,7 +112,8 @@ type ClusterError struct {
 }
 
 func (e *ClusterError) Error() string {
-	return fmt.Sprintf("fsimage: %s belongs to cluster %s pool %s namespace %d, not to cluster %s pool %s namespace %d",
+	return fmt.Sprintf("fsimage: %s belongs to cluster %s pool %s namespace %d, "+
+		"not to cluster %s pool %s namespace %d",
 		e.Image, e.Got.ClusterID, e.Got.PoolID, e.Got.NamespaceID,
 		e.Want.ClusterID, e.Want.PoolID, e.Want.NamespaceID)
 }
@@ -183,9 +185,12 @@ func decodeImageFooter(b []byte, fileSize int64) (indexOffset, indexLength int64
 	if want, got := le.Uint32(b[20:]), crc32.Checksum(b[:20], protocol.Castagnoli); want != got {
 		return 0, 0, 0, corruptionErrorf("footer checksum is %08x, computed %08x", want, got)
 	}
+
 	indexOffset, indexLength = int64(le.Uint64(b)), int64(le.Uint64(b[8:]))
-	if indexOffset < headerSize || indexOffset > fileSize-footerSize || indexLength != fileSize-footerSize-indexOffset {
-		return 0, 0, 0, corruptionErrorf("footer puts the index at %d, %d bytes long, in a file of %d", indexOffset, indexLength, fileSize)
+	footerOffset := fileSize - footerSize
+	if indexOffset < headerSize || indexOffset > footerOffset || indexLength != footerOffset-indexOffset {
+		return 0, 0, 0, corruptionErrorf("footer puts the index at %d, %d bytes long, in a file of %d",
+			indexOffset, indexLength, fileSize)
 	}
 	return indexOffset, indexLength, le.Uint32(b[16:]), nil
 }
@@ -208,33 +213,37 @@ func (in *index) encode() ([]byte, error) {
 // must exactly fill the space between header and index, so that every byte is covered by a
 // checksum.
 func decodeSectionIndex(b []byte, indexOffset int64) (*index, error) {
-	x := new(index)
-	d := codec.NewDecoderBytes(b, newMsgpackHandle())
-	if err := d.Decode(x); err != nil {
+	decoded := new(index)
+	decoder := codec.NewDecoderBytes(b, newMsgpackHandle())
+	if err := decoder.Decode(decoded); err != nil {
 		return nil, corruptionErrorf("index: %v", err)
 	}
-	if d.NumBytesRead() != len(b) {
-		return nil, corruptionErrorf("index has %d trailing bytes", len(b)-d.NumBytesRead())
+	if decoder.NumBytesRead() != len(b) {
+		return nil, corruptionErrorf("index has %d trailing bytes", len(b)-decoder.NumBytesRead())
 	}
-	if len(x.Digest) != len(dfs.Digest{}) {
-		return nil, corruptionErrorf("index holds a digest of %d bytes", len(x.Digest))
+	if len(decoded.Digest) != len(dfs.Digest{}) {
+		return nil, corruptionErrorf("index holds a digest of %d bytes", len(decoded.Digest))
 	}
+
 	names := make(map[string]bool)
-	var all []chunk
-	for _, s := range x.Sections {
+	var chunks []chunk
+	for _, s := range decoded.Sections {
 		if names[s.Name] {
 			return nil, corruptionErrorf("index holds section %s twice", s.Name)
 		}
 		names[s.Name] = true
-		all = append(all, s.Chunks...)
+		chunks = append(chunks, s.Chunks...)
 	}
-	slices.SortFunc(all, func(a, b chunk) int {
+
+	slices.SortFunc(chunks, func(a, b chunk) int {
 		return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Stored, b.Stored))
 	})
 	end := int64(headerSize)
-	for _, c := range all {
-		if c.Offset != end || c.Stored < 0 || c.Stored > indexOffset-end || c.Raw < 0 || c.Raw > MaxChunk ||
-			c.How > storedZstd || (c.How == storedRaw && c.Raw != c.Stored) {
+	for _, c := range chunks {
+		hasValidExtent := c.Offset == end && c.Stored >= 0 && c.Stored <= indexOffset-end
+		hasValidRawSize := c.Raw >= 0 && c.Raw <= MaxChunk
+		hasValidEncoding := c.How == storedZstd || (c.How == storedRaw && c.Raw == c.Stored)
+		if !hasValidExtent || !hasValidRawSize || !hasValidEncoding {
 			return nil, corruptionErrorf("index holds an invalid chunk: %d bytes at %d for %d, stored as %d",
 				c.Stored, c.Offset, c.Raw, c.How)
 		}
@@ -243,12 +252,18 @@ func decodeSectionIndex(b []byte, indexOffset int64) (*index, error) {
 	if end != indexOffset {
 		return nil, corruptionErrorf("bytes %d to %d belong to no chunk", end, indexOffset)
 	}
-	return x, nil
+	return decoded, nil
 }
 
 func (in *index) imageInfo() Info {
 	return Info{
-		TxID: dfs.TxID(in.TxID), Digest: dfs.Digest(in.Digest),
-		Cluster: dfs.ClusterInfo{ClusterID: in.ClusterID, PoolID: in.PoolID, NamespaceID: in.Namespace, CTime: in.CTime},
+		TxID:   dfs.TxID(in.TxID),
+		Digest: dfs.Digest(in.Digest),
+		Cluster: dfs.ClusterInfo{
+			ClusterID:   in.ClusterID,
+			PoolID:      in.PoolID,
+			NamespaceID: in.Namespace,
+			CTime:       in.CTime,
+		},
 	}
 }

@@ -53,7 +53,11 @@ func Open(fs vfs.FS, dir, name string, want *dfs.ClusterInfo) (*Reader, error) {
 	}
 	namedTxID, hasImageName := ParseImageFileName(name)
 	if err == nil && hasImageName && namedTxID != r.Info().TxID {
-		err = &CorruptError{Image: full, Offset: size, Err: corruptionErrorf("index belongs to the image of transaction %d", r.Info().TxID)}
+		err = &CorruptError{
+			Image:  full,
+			Offset: size,
+			Err:    corruptionErrorf("index belongs to the image of transaction %d", r.Info().TxID),
+		}
 	}
 	if err != nil {
 		_ = file.Close() // closing a read-only file cannot lose data
@@ -149,12 +153,12 @@ func (r *Reader) sectionChunks(name string) []chunk {
 
 // Chunks calls fn with each chunk of a section, in order. It implements dfs.SectionSource.
 func (r *Reader) Chunks(name string, fn func(chunk []byte) error) error {
-	s := newChunkBuffers()
-	defer s.returnToPool()
+	bufs := newChunkBuffers()
+	defer bufs.returnToPool()
 	for i := range r.sectionChunks(name) {
-		b, err := r.readAndDecompressChunk(name, i, s)
+		data, err := r.readAndDecompressChunk(name, i, bufs)
 		if err == nil {
-			err = fn(b)
+			err = fn(data)
 		}
 		if err != nil {
 			return err
@@ -168,19 +172,21 @@ func (r *Reader) Parallel(name string, fn func(index int, chunk []byte) error) e
 	var group errgroup.Group
 	var next atomic.Int64
 	var failed atomic.Bool
-	n := len(r.sectionChunks(name))
-	for range min(n, runtime.GOMAXPROCS(0)) {
+	numChunks := len(r.sectionChunks(name))
+
+	for range min(numChunks, runtime.GOMAXPROCS(0)) {
 		group.Go(func() error {
-			s := newChunkBuffers()
-			defer s.returnToPool()
+			bufs := newChunkBuffers()
+			defer bufs.returnToPool()
 			for !failed.Load() {
 				i := int(next.Add(1)) - 1
-				if i >= n {
+				if i >= numChunks {
 					return nil
 				}
-				b, err := r.readAndDecompressChunk(name, i, s)
+
+				data, err := r.readAndDecompressChunk(name, i, bufs)
 				if err == nil {
-					err = fn(i, b)
+					err = fn(i, data)
 				}
 				if err != nil {
 					failed.Store(true)
@@ -223,36 +229,38 @@ func (b chunkBuffers) returnToPool() {
 // readAndDecompressChunk reads chunk i of the named section into the given buffers, verifies its
 // checksum and decompresses it.
 func (r *Reader) readAndDecompressChunk(sectionName string, i int, bufs chunkBuffers) ([]byte, error) {
-	c := r.sectionChunks(sectionName)[i]
+	entry := r.sectionChunks(sectionName)[i]
 	corruptChunk := func(err error) error {
-		return &CorruptError{Image: r.name, Section: sectionName, Chunk: i, Offset: c.Offset, Err: err}
+		return &CorruptError{Image: r.name, Section: sectionName, Chunk: i, Offset: entry.Offset, Err: err}
 	}
 
-	*bufs.stored = resizeBuffer(*bufs.stored, int(c.Stored)) // safe to allocate: Open checked that the chunk fits in the file
-	if err := vfs.ReadFull(r.file, *bufs.stored, c.Offset); err != nil {
-		return nil, r.wrapReadError(c.Offset, err)
+	// The allocation is safe, because Open has checked that the chunk fits in the file.
+	*bufs.stored = resizeBuffer(*bufs.stored, int(entry.Stored))
+	if err := vfs.ReadFull(r.file, *bufs.stored, entry.Offset); err != nil {
+		return nil, r.wrapReadError(entry.Offset, err)
 	}
-	if got := crc32.Checksum(*bufs.stored, protocol.Castagnoli); got != c.CRC {
-		return nil, corruptChunk(corruptionErrorf("checksum is %08x, computed %08x", c.CRC, got))
+	if got := crc32.Checksum(*bufs.stored, protocol.Castagnoli); got != entry.CRC {
+		return nil, corruptChunk(corruptionErrorf("checksum is %08x, computed %08x", entry.CRC, got))
 	}
-	if c.How == storedRaw {
+	if entry.How == storedRaw {
 		return *bufs.stored, nil
 	}
 
 	// A corrupt index could claim a huge uncompressed size, so cap the initial buffer; DecodeAll
 	// grows it if needed.
-	*bufs.raw = resizeBuffer(*bufs.raw, int(min(c.Raw, 64*c.Stored)))
-	dec := r.decoders.Get().(*zstd.Decoder)
-	b, err := dec.DecodeAll(*bufs.stored, (*bufs.raw)[:0])
-	r.decoders.Put(dec)
+	*bufs.raw = resizeBuffer(*bufs.raw, int(min(entry.Raw, 64*entry.Stored)))
+	decoder := r.decoders.Get().(*zstd.Decoder)
+	data, err := decoder.DecodeAll(*bufs.stored, (*bufs.raw)[:0])
+	r.decoders.Put(decoder)
 	if err != nil {
 		return nil, corruptChunk(corruptionErrorf("decompress: %v", err))
 	}
-	*bufs.raw = b
-	if int64(len(b)) != c.Raw {
-		return nil, corruptChunk(corruptionErrorf("decompresses to %d bytes instead of %d", len(b), c.Raw))
+
+	*bufs.raw = data
+	if int64(len(data)) != entry.Raw {
+		return nil, corruptChunk(corruptionErrorf("decompresses to %d bytes instead of %d", len(data), entry.Raw))
 	}
-	return b, nil
+	return data, nil
 }
 
 func resizeBuffer(b []byte, n int) []byte {

@@ -83,27 +83,30 @@ func encodeImage(file io.Writer, info Info, sections []dfs.Section, opt WriteOpt
 	}
 	w.end = headerSize
 
-	x := index{
-		TxID: uint64(info.TxID), Digest: info.Digest[:],
-		ClusterID: info.Cluster.ClusterID, PoolID: info.Cluster.PoolID,
-		Namespace: info.Cluster.NamespaceID, CTime: info.Cluster.CTime,
-		Sections: make([]section, len(sections)),
+	imageIndex := index{
+		TxID:      uint64(info.TxID),
+		Digest:    info.Digest[:],
+		ClusterID: info.Cluster.ClusterID,
+		PoolID:    info.Cluster.PoolID,
+		Namespace: info.Cluster.NamespaceID,
+		CTime:     info.Cluster.CTime,
+		Sections:  make([]section, len(sections)),
 	}
-	if err := w.writeSections(sections, x.Sections); err != nil {
+	if err := w.writeSections(sections, imageIndex.Sections); err != nil {
 		return Result{}, err
 	}
 
 	// The index comes last, because the offsets of the chunks are known only now.
-	idx, err := x.encode()
+	encodedIndex, err := imageIndex.encode()
 	if err != nil {
 		return Result{}, err
 	}
-	for _, b := range [][]byte{idx, encodeImageFooter(w.end, idx)} {
+	for _, b := range [][]byte{encodedIndex, encodeImageFooter(w.end, encodedIndex)} {
 		if _, err := w.out.Write(b); err != nil {
 			return Result{}, err
 		}
 	}
-	return Result{Bytes: w.end + int64(len(idx)) + footerSize, Raw: w.raw}, w.out.Flush()
+	return Result{Bytes: w.end + int64(len(encodedIndex)) + footerSize, Raw: w.raw}, w.out.Flush()
 }
 
 // writeSections writes an fsimage's sections one after another. Writing them concurrently would
@@ -137,7 +140,8 @@ func (w *writer) writeSection(s dfs.Section, indexEntry *section) error {
 
 	err := s.Write(func(b []byte) error {
 		if len(b) > MaxChunk {
-			return fmt.Errorf("chunk of %d bytes in section %s is over the limit of %d", len(b), s.Name, MaxChunk)
+			return fmt.Errorf("chunk of %d bytes in section %s is over the limit of %d",
+				len(b), s.Name, MaxChunk)
 		}
 
 		mu.Lock()
@@ -183,43 +187,51 @@ const yieldChunkSize = 16 << 10
 
 // compressAndWriteChunk compresses and writes one chunk. In single-goroutine mode it first yields
 // the CPU to goroutines that serve requests.
-func (w *writer) compressAndWriteChunk(b []byte) (chunk, error) {
-	if w.opt.Parallel == 1 && len(b) >= yieldChunkSize {
+func (w *writer) compressAndWriteChunk(data []byte) (chunk, error) {
+	if w.opt.Parallel == 1 && len(data) >= yieldChunkSize {
 		time.Sleep(yieldSleep)
 		runtime.Gosched()
 	}
 
-	stored, how := b, uint8(storedRaw)
-	if !w.opt.Raw && len(b) >= 128 {
+	stored, how := data, uint8(storedRaw)
+	if !w.opt.Raw && len(data) >= 128 {
 		packed := buffers.Get().(*[]byte)
 		defer buffers.Put(packed)
-		enc := w.encoders.Get().(*zstd.Encoder)
-		*packed = enc.EncodeAll(b, (*packed)[:0])
-		w.encoders.Put(enc)
-		if len(*packed) < len(b)-len(b)/16 { // store the chunk uncompressed unless compression saves at least 1/16
+		encoder := w.encoders.Get().(*zstd.Encoder)
+		*packed = encoder.EncodeAll(data, (*packed)[:0])
+		w.encoders.Put(encoder)
+
+		// Store the chunk uncompressed unless compression saves at least 1/16.
+		if len(*packed) < len(data)-len(data)/16 {
 			stored, how = *packed, storedZstd
 		}
 	}
-	c := chunk{Stored: int64(len(stored)), Raw: int64(len(b)), CRC: crc32.Checksum(stored, protocol.Castagnoli), How: how}
+
+	entry := chunk{
+		Stored: int64(len(stored)),
+		Raw:    int64(len(data)),
+		CRC:    crc32.Checksum(stored, protocol.Castagnoli),
+		How:    how,
+	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err != nil {
-		return c, w.err
+		return entry, w.err
 	}
-	c.Offset = w.end
+	entry.Offset = w.end
 	_, w.err = w.out.Write(stored)
 	if w.err != nil {
-		return c, w.err
+		return entry, w.err
 	}
-	w.end += c.Stored
-	w.raw += c.Raw
+	w.end += entry.Stored
+	w.raw += entry.Raw
 
 	if w.syncer != nil && w.end-w.synced >= syncEvery {
 		w.synced = w.end
 		w.err = w.syncer.Sync()
 	}
-	return c, w.err
+	return entry, w.err
 }
 
 // buffers pools byte slices across chunks and images. Their contents are undefined.

@@ -41,16 +41,17 @@ func (p Polynomial) multiplyModulo(a, b uint32) (product uint32) {
 type zeroPaddingTable [63]uint32
 
 func (p Polynomial) newZeroPaddingTable() *zeroPaddingTable {
-	f := uint32(polyOne >> 1) // start with the polynomial x
-	for range 3 {             // square x three times to get x^8
-		f = p.multiplyModulo(f, f)
+	power := uint32(polyOne >> 1) // start with the polynomial x
+	for range 3 {                 // square x three times to get x^8
+		power = p.multiplyModulo(power, power)
 	}
-	t := new(zeroPaddingTable)
-	for i := range t {
-		t[i] = f
-		f = p.multiplyModulo(f, f)
+
+	table := new(zeroPaddingTable)
+	for i := range table {
+		table[i] = power
+		power = p.multiplyModulo(power, power)
 	}
-	return t
+	return table
 }
 
 var (
@@ -95,19 +96,19 @@ type Joiner [4][256]uint32
 
 // NewJoiner returns a lookup table for combining a CRC with the CRC of the next partLen bytes.
 func (p Polynomial) NewJoiner(partLen int64) *Joiner {
-	f, t := p.zeroPaddingMultiplier(partLen), new(Joiner)
-	for i := range t {
+	multiplier, table := p.zeroPaddingMultiplier(partLen), new(Joiner)
+	for i := range table {
 		for b := 1; b < 256; b++ {
 			if low := b & -b; low == b {
-				t[i][b] = p.multiplyModulo(uint32(b)<<(8*i), f)
+				table[i][b] = p.multiplyModulo(uint32(b)<<(8*i), multiplier)
 			} else {
 				// Multiplication is linear over XOR, so a table entry is the XOR of two earlier
 				// entries.
-				t[i][b] = t[i][b-low] ^ t[i][low]
+				table[i][b] = table[i][b-low] ^ table[i][low]
 			}
 		}
 	}
-	return t
+	return table
 }
 
 // Join returns the CRC of two concatenated parts, given their CRCs. The second part must have the
@@ -133,14 +134,16 @@ type Sum struct {
 // ParityCRC computes the CRC32C and the length of a parity block from those of its data blocks. A
 // parity block can thus be verified without reading the data blocks.
 func ParityCRC(dataBlocks ...Sum) Sum {
-	var n int64
-	for _, m := range dataBlocks {
-		n = max(n, m.Length)
+	var length int64
+	for _, block := range dataBlocks {
+		length = max(length, block.Length)
 	}
-	zeroes := ExtendCRC(0, n) // the CRC of n zero bytes
-	out := zeroes
-	for _, m := range dataBlocks {
-		out ^= ExtendCRC(m.CRC, n-m.Length) ^ zeroes // zero-pad each data block to the parity's length
+
+	zeroes := ExtendCRC(0, length) // the CRC of n zero bytes
+	crc := zeroes
+	for _, block := range dataBlocks {
+		// Zero-pad each data block to the parity's length.
+		crc ^= ExtendCRC(block.CRC, length-block.Length) ^ zeroes
 	}
-	return Sum{CRC: out, Length: n}
+	return Sum{CRC: crc, Length: length}
 }

@@ -27,13 +27,14 @@ func (p Polynomial) NewCRCComposer(chunkSize, stripeSize int64) *CRCComposer {
 // that data. Only the final chunk can be partial.
 func (c *CRCComposer) Add(sums []byte, n int64) {
 	for ; n > 0; sums, n = sums[4:], n-c.chunk {
-		next, m := binary.BigEndian.Uint32(sums), min(n, c.chunk)
-		if m == c.chunk {
+		next, length := binary.BigEndian.Uint32(sums), min(n, c.chunk)
+		if length == c.chunk {
 			c.crc = c.chunkJoiner.Join(c.crc, next)
 		} else {
-			c.crc = c.poly.Join(c.crc, next, m)
+			c.crc = c.poly.Join(c.crc, next, length)
 		}
-		c.stripeBytes, c.totalBytes = c.stripeBytes+m, c.totalBytes+m
+
+		c.stripeBytes, c.totalBytes = c.stripeBytes+length, c.totalBytes+length
 		if c.stripe > 0 && c.stripeBytes == c.stripe {
 			c.out = binary.BigEndian.AppendUint32(c.out, c.crc)
 			c.crc, c.stripeBytes = 0, 0

@@ -27,7 +27,8 @@ type Code struct {
 // NewCode returns the erasure code of an HDFS codec: "rs", "rs-legacy" or "xor".
 func NewCode(codec string, dataUnits, parityUnits int) (*Code, error) {
 	if dataUnits < 1 || parityUnits < 1 || dataUnits > MaxUnits || parityUnits > MaxUnits-dataUnits {
-		return nil, fmt.Errorf("raid: %d data units and %d parity units: a code needs one of each, and has at most %d in all", dataUnits, parityUnits, MaxUnits)
+		return nil, fmt.Errorf("raid: %d data units and %d parity units: "+
+			"a code needs one of each, and has at most %d in all", dataUnits, parityUnits, MaxUnits)
 	}
 
 	c := &Code{data: dataUnits, rows: make([][MaxUnits]byte, dataUnits+parityUnits)}
@@ -61,22 +62,22 @@ func NewCode(codec string, dataUnits, parityUnits int) (*Code, error) {
 // Column j holds the coefficients of x^(m+j) modulo the generator polynomial (x+1)(x+2)(x+4)...
 func fillRSLegacyMatrix(rows [][MaxUnits]byte, dataUnits int) {
 	m := len(rows)
-	g := [MaxUnits]byte{1} // generator polynomial, lowest power first
+	generator := [MaxUnits]byte{1} // generator polynomial, lowest power first
 	for n, root := 0, byte(1); n < m; n, root = n+1, gfMul(root, 2) {
 		for i := n + 1; i > 0; i-- {
-			g[i] = g[i-1] ^ gfMul(g[i], root)
+			generator[i] = generator[i-1] ^ gfMul(generator[i], root)
 		}
-		g[0] = gfMul(g[0], root)
+		generator[0] = gfMul(generator[0], root)
 	}
 
-	rest := g // x^m modulo the generator polynomial g is g without its leading term
+	remainder := generator // x^m modulo the generator is the generator without its leading term
 	for j := range dataUnits {
-		top := rest[m-1]
+		top := remainder[m-1]
 		for i := m - 1; i >= 0; i-- {
-			rows[i][j] = rest[i]
-			rest[i] = gfMul(top, g[i])
+			rows[i][j] = remainder[i]
+			remainder[i] = gfMul(top, generator[i])
 			if i > 0 {
-				rest[i] ^= rest[i-1]
+				remainder[i] ^= remainder[i-1]
 			}
 		}
 	}
@@ -124,7 +125,8 @@ func (c *Code) Encode(units [][]byte) error {
 // current length and must not overlap another unit.
 func (c *Code) Reconstruct(units [][]byte, have, want []int) error {
 	if len(units) != len(c.rows) || len(want) > len(c.rows) {
-		return fmt.Errorf("raid: %d units, %d of them wanted, for a code of %d", len(units), len(want), len(c.rows))
+		return fmt.Errorf("raid: %d units, %d of them wanted, for a code of %d",
+			len(units), len(want), len(c.rows))
 	}
 
 	have = have[:min(len(have), c.data)]
@@ -167,29 +169,29 @@ func (c *Code) solveDecodingCoefficients(factors [][MaxUnits]byte, have, want []
 
 	// Build a linear system with one equation per data unit: its coefficients in the k available
 	// units on the left, and in each wanted unit on the right.
-	var eq [MaxUnits][2 * MaxUnits]byte
+	var equations [MaxUnits][2 * MaxUnits]byte
 	for col := range len(have) + len(want) {
-		u := 0
+		unit := 0
 		if col < len(have) {
-			u = have[col]
+			unit = have[col]
 		} else {
-			u = want[col-len(have)]
+			unit = want[col-len(have)]
 		}
-		if u < 0 || u >= len(c.rows) {
-			return fmt.Errorf("raid: a code of %d units has no unit %d", len(c.rows), u)
+		if unit < 0 || unit >= len(c.rows) {
+			return fmt.Errorf("raid: a code of %d units has no unit %d", len(c.rows), unit)
 		}
 		for j := range c.data {
-			eq[j][col] = c.rows[u][j]
+			equations[j][col] = c.rows[unit][j]
 		}
 	}
 
-	if !gaussJordanEliminate(eq[:c.data]) {
+	if !gaussJordanEliminate(equations[:c.data]) {
 		return fmt.Errorf("raid: cannot decode from the units %v: one is listed twice", slices.Clone(have))
 	}
 
 	for w := range want {
 		for i := range have {
-			factors[w][i] = eq[i][len(have)+w]
+			factors[w][i] = equations[i][len(have)+w]
 		}
 	}
 	return nil

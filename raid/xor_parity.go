@@ -9,12 +9,14 @@ import (
 // must be as long as the longest block and must not overlap any.
 func Encode(parity []byte, dataBlocks ...[]byte) error {
 	longest := 0
-	for _, m := range dataBlocks {
-		longest = max(longest, len(m))
+	for _, block := range dataBlocks {
+		longest = max(longest, len(block))
 	}
 	if len(dataBlocks) == 0 || len(parity) != longest {
-		return fmt.Errorf("raid: parity of %d bytes for %d data units of at most %d", len(parity), len(dataBlocks), longest)
+		return fmt.Errorf("raid: parity of %d bytes for %d data units of at most %d",
+			len(parity), len(dataBlocks), longest)
 	}
+
 	xorWithZeroPadding(parity, dataBlocks)
 	return nil
 }
