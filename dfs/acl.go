@@ -82,55 +82,60 @@ func ParseACL(spec string, hasPermissions bool) ([]ACLEntry, error) {
 		if text == "" {
 			continue
 		}
-		e, err := parseACLEntry(text, hasPermissions)
+		entry, err := parseACLEntry(text, hasPermissions)
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, e)
+		list = append(list, entry)
 	}
 	return list, nil
 }
 
-func parseACLEntry(text string, hasPermissions bool) (e ACLEntry, err error) {
+func parseACLEntry(text string, hasPermissions bool) (entry ACLEntry, err error) {
 	invalid := Errorf(IllegalArgument, "Invalid <aclSpec> : %s", text)
+
 	fields := strings.Split(text, ":")
 	for len(fields) > 0 && fields[len(fields)-1] == "" { // ignore trailing empty fields
 		fields = fields[:len(fields)-1]
 	}
-	take := func() (f string, ok bool) {
+	take := func() (field string, ok bool) {
 		if len(fields) == 0 {
 			return "", false
 		}
-		f, fields = fields[0], fields[1:]
-		return f, true
+		field, fields = fields[0], fields[1:]
+		return field, true
 	}
+
 	if len(fields) > 0 && fields[0] == "default" {
-		e.Scope, fields = ACLDefault, fields[1:]
+		entry.Scope, fields = ACLDefault, fields[1:]
 	}
-	typ, ok := take()
+
+	typeName, ok := take()
 	if !ok {
-		return e, invalid
+		return entry, invalid
 	}
-	i := slices.Index(aclTypes[:], strings.ToLower(typ))
-	if i < 0 {
-		return e, Errorf(IllegalArgument, "Invalid type of acl in <aclSpec> :%s", text)
+	typeIndex := slices.Index(aclTypes[:], strings.ToLower(typeName))
+	if typeIndex < 0 {
+		return entry, Errorf(IllegalArgument, "Invalid type of acl in <aclSpec> :%s", text)
 	}
-	e.Type = ACLType(i)
-	e.Name, _ = take()
+	entry.Type = ACLType(typeIndex)
+	entry.Name, _ = take()
+
 	if hasPermissions {
-		p, ok := take()
+		rwx, ok := take()
 		if !ok {
-			return e, invalid
+			return entry, invalid
 		}
-		e.Perm, ok = parseRWXPermissions(p)
+		entry.Perm, ok = parseRWXPermissions(rwx)
 		if !ok {
-			return e, Errorf(IllegalArgument, "Invalid permission in <aclSpec> : %s", text)
+			return entry, Errorf(IllegalArgument, "Invalid permission in <aclSpec> : %s", text)
 		}
 	}
+
 	if len(fields) > 0 {
-		return e, invalid
+		return entry, invalid
 	}
-	return e, nil
+	return entry, nil
 }
 
 func parseRWXPermissions(s string) (Access, bool) {

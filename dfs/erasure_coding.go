@@ -119,18 +119,24 @@ func ParseECPolicy(name string) *ECPolicy {
 	if name == "" {
 		return nil
 	}
-	p := &ECPolicy{Name: name}
-	if words := strings.Split(strings.TrimSuffix(name, "k"), "-"); len(words) >= 4 {
-		number := func(i int) int {
-			n, _ := strconv.ParseUint(words[len(words)-i], 10, 20)
-			return int(n)
-		} // an unparsable number yields 0, which makes the policy invalid
-		p.Codec = strings.ToLower(strings.Join(words[:len(words)-3], "-"))
-		p.Data = number(3)
-		p.Parity = number(2)
-		p.CellSize = number(1) << 10
+
+	policy := &ECPolicy{Name: name}
+	words := strings.Split(strings.TrimSuffix(name, "k"), "-")
+	if len(words) < 4 {
+		return policy
 	}
-	return p
+
+	// The numbers are counted from the end, because a codec's name may contain a hyphen. An
+	// unparsable number yields 0, which makes the policy invalid.
+	numberFromEnd := func(i int) int {
+		n, _ := strconv.ParseUint(words[len(words)-i], 10, 20)
+		return int(n)
+	}
+	policy.Codec = strings.ToLower(strings.Join(words[:len(words)-3], "-"))
+	policy.Data = numberFromEnd(3)
+	policy.Parity = numberFromEnd(2)
+	policy.CellSize = numberFromEnd(1) << 10
+	return policy
 }
 
 // String returns the policy's name, or "" if p is nil.
@@ -145,7 +151,10 @@ func (p *ECPolicy) String() string {
 // range. The other methods require a valid policy, so call Valid on any policy received from the
 // network.
 func (p *ECPolicy) Valid() bool {
-	return p != nil && p.Data > 0 && p.Parity > 0 && p.Data < MaxBlocksInGroup && p.Parity <= MaxBlocksInGroup-p.Data && p.CellSize > 0
+	return p != nil &&
+		p.Data > 0 && p.Data < MaxBlocksInGroup &&
+		p.Parity > 0 && p.Parity <= MaxBlocksInGroup-p.Data &&
+		p.CellSize > 0
 }
 
 // TotalUnits returns k+m, the number of internal blocks in a full block group.
@@ -160,13 +169,22 @@ func (p *ECPolicy) InternalBlockLength(groupLength int64, blockIndex int) int64 
 	if blockIndex >= p.Data {
 		blockIndex = 0
 	}
-	cell := int64(p.CellSize)
-	return groupLength/p.StripeSize()*cell + min(cell, max(0, groupLength%p.StripeSize()-int64(blockIndex)*cell))
+
+	// The block has one cell of each full stripe, and up to one cell of the last, partial stripe.
+	cellSize := int64(p.CellSize)
+	fullStripes := groupLength / p.StripeSize()
+	partialStripeLength := groupLength % p.StripeSize()
+	lastCellLength := min(cellSize, max(0, partialStripeLength-int64(blockIndex)*cellSize))
+	return fullStripes*cellSize + lastCellLength
 }
 
 // InternalBlock returns the ID, generation stamp and length of one internal block of a block group.
 func (p *ECPolicy) InternalBlock(group Block, index int) Block {
-	return Block{ID: group.ID + BlockID(index), GenStamp: group.GenStamp, Length: p.InternalBlockLength(group.Length, index)}
+	return Block{
+		ID:       group.ID + BlockID(index),
+		GenStamp: group.GenStamp,
+		Length:   p.InternalBlockLength(group.Length, index),
+	}
 }
 
 // RequiredBlocks returns how many internal blocks are needed to read a block group of the given

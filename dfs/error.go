@@ -54,13 +54,17 @@ const (
 	RuntimeIllegal Kind = 40
 	// Conflict is used only within the NameNode. It means that the namespace changed between
 	// validating an edit and applying it, so the edit must be validated again.
-	Conflict              Kind = 41
-	Unavailable           Kind = 42 // internal: no DataNode or NameNode could be reached
-	Canceled              Kind = 43 // internal: the caller's context was canceled or expired
-	Fenced                Kind = 44 // internal: this process was superseded by another NameNode or DataNode process
-	ActiveOnly            Kind = 45 // ipc.ObserverRetryOnActiveException: an observer cannot serve the request
-	Authentication        Kind = 46 // javax.security.sasl.SaslException: authentication of one side failed
-	UnknownCryptoProtocol Kind = 47 // hdfs.UnknownCryptoProtocolVersionException: the client cannot write to an encryption zone
+	Conflict    Kind = 41
+	Unavailable Kind = 42 // internal: no DataNode or NameNode could be reached
+	Canceled    Kind = 43 // internal: the caller's context was canceled or expired
+	Fenced      Kind = 44 // internal: another NameNode or DataNode process superseded this one
+	// ActiveOnly is ipc.ObserverRetryOnActiveException: an observer cannot serve the request.
+	ActiveOnly Kind = 45
+	// Authentication is javax.security.sasl.SaslException: authentication of one side failed.
+	Authentication Kind = 46
+	// UnknownCryptoProtocol is hdfs.UnknownCryptoProtocolVersionException: the client cannot write
+	// to an encryption zone.
+	UnknownCryptoProtocol Kind = 47
 )
 
 // Error is the type of all errors that a user's operation can cause. The text sent to clients is
@@ -86,17 +90,15 @@ func (e *Error) Message() string {
 	if e.Msg != "" {
 		return e.Msg
 	}
-	s := e.Path
+
+	prefix := e.Path
+	if prefix != "" {
+		prefix += ": "
+	}
 	if e.Err != nil {
-		if s != "" {
-			s += ": "
-		}
-		return s + e.Err.Error()
+		return prefix + e.Err.Error()
 	}
-	if s != "" {
-		s += ": "
-	}
-	return s + fmt.Sprintf("error kind %d", e.Kind)
+	return prefix + fmt.Sprintf("error kind %d", e.Kind)
 }
 
 func (e *Error) Unwrap() error { return e.Err }

@@ -112,8 +112,10 @@ type ServerDefaults struct {
 	TrashInterval    int64 // trash interval in minutes; 0 disables the trash
 	SnapshotTrash    bool  // snapshottable directories have their own trash root
 	ChecksumType     ChecksumType
-	EncryptTransfer  bool   // clients must encrypt their connections to DataNodes, with a key from the NameNode
-	KeyProvider      string // URI of the key server for encryption zones; "" if there is none
+	// EncryptTransfer means that clients must encrypt their connections to DataNodes, with a key
+	// from the NameNode.
+	EncryptTransfer bool
+	KeyProvider     string // URI of the key server for encryption zones; "" if there is none
 }
 
 // ChecksumType is a checksum algorithm. The values are HDFS's wire values.
@@ -166,8 +168,8 @@ type TypeSpace [len(QuotaTypes)]int64
 
 // Plus adds two sets of byte counts, storage type by storage type.
 func (t TypeSpace) Plus(more TypeSpace) TypeSpace {
-	for k := range t {
-		t[k] += more[k]
+	for i := range t {
+		t[i] += more[i]
 	}
 	return t
 }
@@ -218,6 +220,7 @@ func (d DataNodeID) MatchesHostName(name string) bool {
 		}
 		name = host
 	}
+
 	if name == d.IP || strings.EqualFold(name, d.Host) {
 		return true
 	}

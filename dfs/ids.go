@@ -57,7 +57,7 @@ const (
 	ReplicaRBW       ReplicaState = 1 // the replica is being written
 	ReplicaRWR       ReplicaState = 2 // the replica was being written when its DataNode stopped
 	ReplicaRUR       ReplicaState = 3 // the replica is under recovery
-	ReplicaTemporary ReplicaState = 4 // the replica is being copied from another DataNode; lost on restart
+	ReplicaTemporary ReplicaState = 4 // the replica is being copied from a DataNode; lost on restart
 )
 
 func (s ReplicaState) String() string {

@@ -18,17 +18,19 @@ func PathComponents(path string) ([]string, error) {
 // AppendPathComponents is like PathComponents but appends to dst.
 func AppendPathComponents(dst []string, path string) ([]string, error) {
 	if path == "" || path[0] != '/' {
-		return nil, &Error{Kind: InvalidPath, Path: path, Msg: "Invalid path name Invalid file name: " + path}
+		return nil, invalidFileNameError(path)
 	}
+
 	depth := 0
-	for i := 1; i < len(path); {
-		j := strings.IndexByte(path[i:], '/')
-		if j < 0 {
-			j = len(path) - i
+	for start := 1; start < len(path); {
+		nameLen := strings.IndexByte(path[start:], '/')
+		if nameLen < 0 {
+			nameLen = len(path) - start
 		}
-		if name := path[i : i+j]; name != "" {
+
+		if name := path[start : start+nameLen]; name != "" {
 			if !IsValidPathComponent(name) {
-				return nil, &Error{Kind: InvalidPath, Path: path, Msg: "Invalid path name Invalid file name: " + path}
+				return nil, invalidFileNameError(path)
 			}
 			dst = append(dst, name)
 			depth++
@@ -36,9 +38,14 @@ func AppendPathComponents(dst []string, path string) ([]string, error) {
 				return nil, &Error{Kind: InvalidPath, Path: path, Msg: "Invalid path name: too many levels"}
 			}
 		}
-		i += j + 1
+		start += nameLen + 1
 	}
 	return dst, nil
+}
+
+// invalidFileNameError returns the error for a malformed path.
+func invalidFileNameError(path string) *Error {
+	return &Error{Kind: InvalidPath, Path: path, Msg: "Invalid path name Invalid file name: " + path}
 }
 
 // IsValidPathComponent reports whether name is a valid path component: not empty, "." or "..", and
@@ -48,11 +55,13 @@ func IsValidPathComponent(name string) bool {
 	if name == "" || name == "." || name == ".." {
 		return false
 	}
+
 	for i := 0; i < len(name); i++ {
 		switch c := name[i]; {
 		case c == '/' || c == ':' || c == 0:
 			return false
 		case c >= utf8.RuneSelf:
+			// Only a name that is not ASCII needs the slower check of its encoding.
 			return utf8.ValidString(name) && !strings.ContainsAny(name[i:], "/:\x00")
 		}
 	}
@@ -64,12 +73,14 @@ func JoinPath(components ...string) string {
 	if len(components) == 0 {
 		return "/"
 	}
-	n := 0
+
+	size := 0
 	for _, c := range components {
-		n += 1 + len(c)
+		size += 1 + len(c)
 	}
+
 	var b strings.Builder
-	b.Grow(n)
+	b.Grow(size)
 	for _, c := range components {
 		b.WriteByte('/')
 		b.WriteString(c)

@@ -1,7 +1,8 @@
 package dfs
 
 // QuarantinedReplica is a replica that a DataNode has taken out of service, but not deleted. Its
-// length may be an upper bound. The generation stamp is 0 if it lacks its data file or its meta file.
+// length may be an upper bound. The generation stamp is 0 if the replica lacks its data file or its
+// meta file.
 type QuarantinedReplica struct {
 	Block   Block
 	Storage string
@@ -16,7 +17,7 @@ const (
 	NeedUnknown ReplicaNeed = 0
 	// NeedLonger means that the replica has bytes beyond its block's unproven length.
 	NeedLonger ReplicaNeed = 1
-	// NeedMissing means that the replica matches a block of which none is live.
+	// NeedMissing means that the replica matches a block that has no live replica.
 	NeedMissing ReplicaNeed = 2
 	// NeedForeign means that the namespace knows nothing of the block or the generation stamp.
 	NeedForeign ReplicaNeed = 3

@@ -17,8 +17,8 @@ type Protection uint8
 // SASL protection levels. Each level includes the protection of the preceding ones.
 const (
 	ProtectAuthentication Protection = 1 << iota // the peers authenticate each other
-	ProtectIntegrity                             // integrity: messages are signed, in addition to authentication
-	ProtectPrivacy                               // privacy: messages are encrypted as well as signed
+	ProtectIntegrity                             // messages are also signed
+	ProtectPrivacy                               // messages are encrypted as well as signed
 )
 
 var protectionNames = [...]string{"authentication", "integrity", "privacy"}

@@ -25,8 +25,10 @@ type Policy struct {
 
 // String formats the policy as in HDFS messages.
 func (p Policy) String() string {
-	return "BlockStoragePolicy{" + p.Name + ":" + strconv.Itoa(int(p.ID)) + ", storageTypes=" + formatStorageTypes(p.Creation) +
-		", creationFallbacks=" + formatStorageTypes(p.CreationFallback) + ", replicationFallbacks=" + formatStorageTypes(p.ReplicationFallback) + "}"
+	return "BlockStoragePolicy{" + p.Name + ":" + strconv.Itoa(int(p.ID)) +
+		", storageTypes=" + formatStorageTypes(p.Creation) +
+		", creationFallbacks=" + formatStorageTypes(p.CreationFallback) +
+		", replicationFallbacks=" + formatStorageTypes(p.ReplicationFallback) + "}"
 }
 
 func formatStorageTypes(types []StorageType) string {
@@ -82,7 +84,12 @@ var Policies = append([]Policy{
 		CreationFallback:    []StorageType{StorageDisk, StorageArchive},
 		ReplicationFallback: []StorageType{StorageDisk, StorageArchive},
 	},
-	{ID: 7, Name: "HOT", Creation: []StorageType{StorageDisk}, ReplicationFallback: []StorageType{StorageArchive}},
+	{
+		ID:                  7,
+		Name:                "HOT",
+		Creation:            []StorageType{StorageDisk},
+		ReplicationFallback: []StorageType{StorageArchive},
+	},
 	{
 		ID:                  10,
 		Name:                "ONE_SSD",
@@ -118,13 +125,18 @@ var Policies = append([]Policy{
 // all use the same storage types as HOT.
 func allRAID5StoragePolicies() []Policy {
 	var list []Policy
-	for k := MinParityData; k <= MaxParityData; k++ {
-		name := "RAID5-" + strconv.Itoa(k)
-		if k == DefaultParityData {
+	for dataBlocks := MinParityData; dataBlocks <= MaxParityData; dataBlocks++ {
+		name := "RAID5-" + strconv.Itoa(dataBlocks)
+		if dataBlocks == DefaultParityData {
 			name = "RAID5"
 		}
-		list = append(list, Policy{ID: uint8(raid5PolicyIDBase + k), Name: name, Group: k,
-			Creation: []StorageType{StorageDisk}, ReplicationFallback: []StorageType{StorageArchive}})
+		list = append(list, Policy{
+			ID:                  uint8(raid5PolicyIDBase + dataBlocks),
+			Name:                name,
+			Group:               dataBlocks,
+			Creation:            []StorageType{StorageDisk},
+			ReplicationFallback: []StorageType{StorageArchive},
+		})
 	}
 	return list
 }
@@ -158,6 +170,7 @@ func PolicyByName(name string) (Policy, bool) {
 	if strings.EqualFold(name, "RAID5-"+strconv.Itoa(DefaultParityData)) {
 		name = "RAID5"
 	}
+
 	for _, p := range Policies {
 		if strings.EqualFold(p.Name, name) {
 			return p, true

@@ -17,7 +17,11 @@ const (
 )
 
 var xattrNamespaceNames = [...]string{
-	XAttrUser: "user", XAttrTrusted: "trusted", XAttrSecurity: "security", XAttrSystem: "system", XAttrRaw: "raw",
+	XAttrUser:     "user",
+	XAttrTrusted:  "trusted",
+	XAttrSecurity: "security",
+	XAttrSystem:   "system",
+	XAttrRaw:      "raw",
 }
 
 // XAttr is an extended attribute. In a request to set one, a nil Value means that no value was
@@ -47,13 +51,15 @@ func (x *XAttr) FullName() string {
 // Errors have kind IllegalArgument and Hadoop's wording.
 func ParseXAttrName(fullName string) (XAttr, error) {
 	prefix, name, _ := strings.Cut(fullName, ".")
-	for space, s := range xattrNamespaceNames {
-		if strings.EqualFold(prefix, s) && len(fullName) > len(prefix) {
+	for space, spaceName := range xattrNamespaceNames {
+		if strings.EqualFold(prefix, spaceName) && len(fullName) > len(prefix) {
 			if name == "" {
 				return XAttr{}, Errorf(IllegalArgument, "XAttr name cannot be empty.")
 			}
 			return XAttr{Space: XAttrNamespace(space), Name: name}, nil
 		}
 	}
-	return XAttr{}, Errorf(IllegalArgument, "An XAttr name must be prefixed with user/trusted/security/system/raw, followed by a '.'")
+
+	return XAttr{}, Errorf(IllegalArgument,
+		"An XAttr name must be prefixed with user/trusted/security/system/raw, followed by a '.'")
 }
