@@ -54,19 +54,22 @@ func (l *Line) ReserveTransfer(n int, extra time.Duration) time.Duration {
 	if rate == 0 && extra == 0 {
 		return 0
 	}
-	need := extra
+
+	duration := extra
 	if rate > 0 {
-		need += time.Duration(float64(n) / float64(rate) * float64(time.Second))
+		duration += time.Duration(float64(n) / float64(rate) * float64(time.Second))
 	}
-	l.busy.Add(int64(need))
+	l.busy.Add(int64(duration))
+
 	now := time.Now()
 	l.mu.Lock()
-	if early := now.Add(-Slack); l.free.Before(early) {
-		l.free = early
+	if earliest := now.Add(-Slack); l.free.Before(earliest) {
+		l.free = earliest
 	}
-	l.free = l.free.Add(need)
+	l.free = l.free.Add(duration)
 	wait := l.free.Sub(now)
 	l.mu.Unlock()
+
 	if wait < minWait {
 		return 0
 	}
@@ -82,10 +85,11 @@ func Sleep(d time.Duration, done <-chan struct{}) bool {
 		time.Sleep(d)
 		return true
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
+
+	timer := time.NewTimer(d)
+	defer timer.Stop()
 	select {
-	case <-t.C:
+	case <-timer.C:
 		return true
 	case <-done:
 		return false

@@ -65,18 +65,39 @@ type Counters struct {
 }
 
 // Add returns the field-wise sum of two sets of disk counters.
-func (c Counters) Add(o Counters) Counters {
-	return Counters{c.BytesRead + o.BytesRead, c.BytesWritten + o.BytesWritten, c.Reads + o.Reads, c.Writes + o.Writes, c.Syncs + o.Syncs, c.Seeks + o.Seeks}
+func (c Counters) Add(other Counters) Counters {
+	return Counters{
+		BytesRead:    c.BytesRead + other.BytesRead,
+		BytesWritten: c.BytesWritten + other.BytesWritten,
+		Reads:        c.Reads + other.Reads,
+		Writes:       c.Writes + other.Writes,
+		Syncs:        c.Syncs + other.Syncs,
+		Seeks:        c.Seeks + other.Seeks,
+	}
 }
 
 // Sub returns the field-wise difference of two sets of disk counters.
-func (c Counters) Sub(o Counters) Counters {
-	return Counters{c.BytesRead - o.BytesRead, c.BytesWritten - o.BytesWritten, c.Reads - o.Reads, c.Writes - o.Writes, c.Syncs - o.Syncs, c.Seeks - o.Seeks}
+func (c Counters) Sub(other Counters) Counters {
+	return Counters{
+		BytesRead:    c.BytesRead - other.BytesRead,
+		BytesWritten: c.BytesWritten - other.BytesWritten,
+		Reads:        c.Reads - other.Reads,
+		Writes:       c.Writes - other.Writes,
+		Syncs:        c.Syncs - other.Syncs,
+		Seeks:        c.Seeks - other.Seeks,
+	}
 }
 
 // Counters returns the disk's I/O totals so far.
 func (d *Disk) Counters() Counters {
-	return Counters{d.bytesRead.Load(), d.bytesWritten.Load(), d.reads.Load(), d.writes.Load(), d.syncs.Load(), d.seeks.Load()}
+	return Counters{
+		BytesRead:    d.bytesRead.Load(),
+		BytesWritten: d.bytesWritten.Load(),
+		Reads:        d.reads.Load(),
+		Writes:       d.writes.Load(),
+		Syncs:        d.syncs.Load(),
+		Seeks:        d.seeks.Load(),
+	}
 }
 
 // BusyTime returns the total time that the disk has been busy.
@@ -134,8 +155,9 @@ type mount struct {
 // to the longest matching directory. Paths outside all of them are not throttled.
 func New(inner vfs.FS, disks map[string]*Disk) *FS {
 	f := &FS{inner, &mountTable{}}
-	for dir, d := range disks {
-		m := mount{path.Clean(dir), d}
+	for dir, disk := range disks {
+		// Keep the longest directory first, because diskForPath takes the first match.
+		m := mount{path.Clean(dir), disk}
 		i := 0
 		for i < len(f.mounts) && len(f.mounts[i].dir) >= len(m.dir) {
 			i++
@@ -148,7 +170,8 @@ func New(inner vfs.FS, disks map[string]*Disk) *FS {
 func (f *FS) diskForPath(name string) *Disk {
 	name = path.Clean(name)
 	for _, m := range f.mounts {
-		if rest, ok := strings.CutPrefix(name, m.dir); ok && (rest == "" || rest[0] == '/' || m.dir == "/") {
+		rest, ok := strings.CutPrefix(name, m.dir)
+		if ok && (rest == "" || rest[0] == '/' || m.dir == "/") {
 			return m.disk
 		}
 	}
@@ -163,7 +186,9 @@ func pathError(op, name string, err error) error {
 func (f *FS) Open(name string) (vfs.File, error) { return f.open("open", name, f.inner.Open) }
 
 // OpenWrite opens a file for writing.
-func (f *FS) OpenWrite(name string) (vfs.File, error) { return f.open("open", name, f.inner.OpenWrite) }
+func (f *FS) OpenWrite(name string) (vfs.File, error) {
+	return f.open("open", name, f.inner.OpenWrite)
+}
 
 // Create creates a file, which costs one seek.
 func (f *FS) Create(name string) (vfs.File, error) {
@@ -174,15 +199,16 @@ func (f *FS) Create(name string) (vfs.File, error) {
 }
 
 func (f *FS) open(op, name string, open func(string) (vfs.File, error)) (vfs.File, error) {
-	d := f.diskForPath(name)
-	if err := d.failIfUnplugged(); err != nil {
+	disk := f.diskForPath(name)
+	if err := disk.failIfUnplugged(); err != nil {
 		return nil, pathError(op, name, err)
 	}
+
 	inner, err := open(name)
 	if err != nil {
 		return nil, err
 	}
-	return &file{disk: d, name: name, inner: inner}, nil
+	return &file{disk: disk, name: name, inner: inner}, nil
 }
 
 // runMetadataOp runs a directory operation after waiting for one seek.
@@ -286,11 +312,13 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.disk.failIfUnplugged(); err != nil {
 		return 0, pathError("read", f.name, err)
 	}
+
 	n, err := f.inner.ReadAt(p, off)
 	if n > 0 {
 		f.disk.reads.Add(1)
 		f.disk.bytesRead.Add(int64(n))
-		if diskErr := f.disk.simulateTransferDelay(n, f.next.Swap(off+int64(n)) == off); diskErr != nil {
+		sequential := f.next.Swap(off+int64(n)) == off
+		if diskErr := f.disk.simulateTransferDelay(n, sequential); diskErr != nil {
 			return 0, pathError("read", f.name, diskErr)
 		}
 	}
@@ -301,10 +329,13 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.disk.failIfUnplugged(); err != nil {
 		return 0, pathError("write", f.name, err)
 	}
+
 	n, err := f.inner.WriteAt(p, off)
 	f.disk.writes.Add(1)
 	f.disk.bytesWritten.Add(int64(n))
-	if diskErr := f.disk.simulateTransferDelay(n, f.next.Swap(off+int64(n)) == off); diskErr != nil {
+
+	sequential := f.next.Swap(off+int64(n)) == off
+	if diskErr := f.disk.simulateTransferDelay(n, sequential); diskErr != nil {
 		return 0, pathError("write", f.name, diskErr)
 	}
 	return n, err

@@ -57,7 +57,8 @@ type Node struct {
 	latency atomic.Int64 // one-way latency in nanoseconds
 
 	sent, received, local atomic.Int64
-	held                  atomic.Pointer[chan struct{}] // set while traffic is blocked; closed by UnblockTraffic
+	// held is set while traffic is blocked. UnblockTraffic closes the channel.
+	held atomic.Pointer[chan struct{}]
 
 	mu    sync.Mutex
 	cut   bool
@@ -73,6 +74,7 @@ func (n *Node) SetLimits(bytesPerSecond int64, latency time.Duration) {
 	n.out.SetRate(bytesPerSecond)
 	n.in.SetRate(bytesPerSecond)
 	n.latency.Store(int64(max(0, latency)))
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for c := range n.conns {
@@ -92,13 +94,13 @@ type Counters struct {
 }
 
 // Add returns the field-wise sum of two sets of traffic counters.
-func (c Counters) Add(o Counters) Counters {
-	return Counters{c.Sent + o.Sent, c.Received + o.Received, c.Local + o.Local}
+func (c Counters) Add(other Counters) Counters {
+	return Counters{c.Sent + other.Sent, c.Received + other.Received, c.Local + other.Local}
 }
 
 // Sub returns the field-wise difference of two sets of traffic counters.
-func (c Counters) Sub(o Counters) Counters {
-	return Counters{c.Sent - o.Sent, c.Received - o.Received, c.Local - o.Local}
+func (c Counters) Sub(other Counters) Counters {
+	return Counters{c.Sent - other.Sent, c.Received - other.Received, c.Local - other.Local}
 }
 
 // Counters returns the node's traffic totals so far.
@@ -113,9 +115,10 @@ func (n *Node) BusyTime() (out, in time.Duration) { return n.out.BusyTime(), n.i
 func (n *Node) Disconnect() {
 	n.mu.Lock()
 	n.cut = true
-	all := slices.Collect(maps.Keys(n.conns))
+	conns := slices.Collect(maps.Keys(n.conns))
 	n.mu.Unlock()
-	for _, c := range all {
+
+	for _, c := range conns {
 		_ = c.Close() // closing makes blocked I/O return an error
 	}
 }
@@ -124,10 +127,12 @@ func (n *Node) Disconnect() {
 // listeners, so that connections are refused. The node may listen again after Reconnect.
 func (n *Node) Kill() {
 	n.Disconnect()
+
 	n.mu.Lock()
-	all := slices.Collect(maps.Keys(n.ports))
+	listeners := slices.Collect(maps.Keys(n.ports))
 	n.mu.Unlock()
-	for _, l := range all {
+
+	for _, l := range listeners {
 		_ = l.Close() // closing makes Accept return an error
 	}
 }
@@ -173,31 +178,39 @@ func (n *Node) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if n.isDisconnected() {
 		return nil, ErrCut
 	}
-	w := n.net
-	under := w.Under
-	if under == nil {
-		under = func(ctx context.Context, addr string) (net.Conn, error) {
+
+	network := n.net
+	dial := network.Under
+	if dial == nil {
+		dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			var d net.Dialer
 			return d.DialContext(ctx, "tcp", addr)
 		}
 	}
-	inner, err := under(ctx, addr)
+	inner, err := dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
+
+	// Register the connection under its local address, by which the accepting end finds the link.
 	c := n.wrapConn(inner)
 	c.dialed = true
-	w.mu.Lock()
-	peer := w.listeners[addr]
+	network.mu.Lock()
+	peer := network.listeners[addr]
 	if peer == nil {
-		peer = w.listeners[inner.RemoteAddr().String()]
+		peer = network.listeners[inner.RemoteAddr().String()]
 	}
-	c.link.Store(&link{local: peer == n, latency: n.latencyTo(peer), directions: [2]*inFlightQueue{{}, {}}})
-	if w.dialed == nil {
-		w.dialed = map[string]*conn{}
+	c.link.Store(&link{
+		local:      peer == n,
+		latency:    n.latencyTo(peer),
+		directions: [2]*inFlightQueue{{}, {}},
+	})
+	if network.dialed == nil {
+		network.dialed = map[string]*conn{}
 	}
-	w.dialed[inner.LocalAddr().String()] = c
-	w.mu.Unlock()
+	network.dialed[inner.LocalAddr().String()] = c
+	network.mu.Unlock()
+
 	if err := n.trackConn(c); err != nil {
 		return nil, err
 	}
@@ -220,6 +233,7 @@ func (n *Node) trackConn(c *conn) error {
 	}
 	cut := n.cut
 	n.mu.Unlock()
+
 	if cut {
 		_ = c.Close()
 		return ErrCut
@@ -251,18 +265,19 @@ func (n *Node) Listen(ctx context.Context, addr string) (net.Listener, error) {
 
 // WrapListener wraps inner so that its accepted connections belong to the node.
 func (n *Node) WrapListener(inner net.Listener) net.Listener {
-	w := n.net
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.listeners == nil {
-		w.listeners = map[string]*Node{}
+	network := n.net
+	network.mu.Lock()
+	defer network.mu.Unlock()
+	if network.listeners == nil {
+		network.listeners = map[string]*Node{}
 	}
-	w.listeners[inner.Addr().String()] = n
-	l := &nodeListener{inner, n}
+	network.listeners[inner.Addr().String()] = n
+
+	listener := &nodeListener{inner, n}
 	n.mu.Lock()
-	n.ports[l] = struct{}{}
+	n.ports[listener] = struct{}{}
 	n.mu.Unlock()
-	return l
+	return listener
 }
 
 type nodeListener struct {
@@ -284,12 +299,14 @@ func (l *nodeListener) Accept() (net.Conn, error) {
 }
 
 func (l *nodeListener) Close() error {
-	w := l.node.net
-	w.mu.Lock()
-	delete(w.listeners, l.Addr().String())
-	w.mu.Unlock()
+	network := l.node.net
+	network.mu.Lock()
+	delete(network.listeners, l.Addr().String())
+	network.mu.Unlock()
+
 	l.node.mu.Lock()
 	delete(l.node.ports, l)
 	l.node.mu.Unlock()
+
 	return l.Listener.Close()
 }

@@ -27,8 +27,9 @@ type conn struct {
 // they would hold megabytes, and there would be no backpressure.
 func (c *conn) shrinkSocketBuffers() {
 	if tcp, ok := c.Conn.(*net.TCPConn); ok && c.node.isThrottled() {
-		_ = tcp.SetReadBuffer(socketBufferSize)  // the emulation also works with the default buffer size
-		_ = tcp.SetWriteBuffer(socketBufferSize) // the emulation also works with the default buffer size
+		// Errors are ignored, because the emulation also works with the default buffer sizes.
+		_ = tcp.SetReadBuffer(socketBufferSize)
+		_ = tcp.SetWriteBuffer(socketBufferSize)
 	}
 }
 
@@ -65,15 +66,20 @@ func (q *inFlightQueue) recordSend(n int, arrivesAt time.Time) {
 func (q *inFlightQueue) recordReceive(n int) (arrivesAt time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	q.received += int64(n)
 	i := 0
 	for i < len(q.arrivals) && q.arrivals[i].to <= q.received {
 		arrivesAt = q.arrivals[i].at
 		i++
 	}
+
+	// The last bytes may belong to a Write that is only partly consumed. All bytes of one Write
+	// share the same arrival time.
 	if i < len(q.arrivals) && (i == 0 || q.arrivals[i-1].to < q.received) {
-		arrivesAt = q.arrivals[i].at // bytes of one Write all share the same arrival time
+		arrivesAt = q.arrivals[i].at
 	}
+
 	q.arrivals = append(q.arrivals[:0], q.arrivals[i:]...)
 	return arrivesAt
 }
@@ -85,16 +91,18 @@ func (c *conn) lookupSharedLinkState() *link {
 	if l := c.link.Load(); l != nil {
 		return l
 	}
-	w := c.node.net
-	w.mu.Lock()
-	peer := w.dialed[c.RemoteAddr().String()]
-	w.mu.Unlock()
-	l := &link{}
+
+	network := c.node.net
+	network.mu.Lock()
+	peer := network.dialed[c.RemoteAddr().String()]
+	network.mu.Unlock()
+
+	shared := &link{}
 	if peer != nil {
-		l = peer.link.Load()
+		shared = peer.link.Load()
 	}
-	c.link.Store(l)
-	return l
+	c.link.Store(shared)
+	return shared
 }
 
 // inFlightQueues returns the queues of bytes in transit to and from the peer, or nil if the link
@@ -110,34 +118,39 @@ func (c *conn) inFlightQueues(l *link) (to, from *inFlightQueue) {
 }
 
 // Write sends p at the node's outgoing rate.
-func (c *conn) Write(p []byte) (done int, err error) {
+func (c *conn) Write(p []byte) (written int, err error) {
 	if !c.node.waitUntilUnblocked(c.closed) {
 		return 0, net.ErrClosed
 	}
-	l := c.lookupSharedLinkState()
-	if l.local {
+
+	shared := c.lookupSharedLinkState()
+	if shared.local {
 		n, err := c.Conn.Write(p)
 		c.node.local.Add(int64(n))
 		return n, err
 	}
-	to, _ := c.inFlightQueues(l)
-	size := maxChunkSize
-	if to == nil && c.node.out.Rate() == 0 {
-		size = max(size, len(p))
+
+	// A link with neither a latency nor a rate limit takes p in one piece.
+	outgoing, _ := c.inFlightQueues(shared)
+	chunkSize := maxChunkSize
+	if outgoing == nil && c.node.out.Rate() == 0 {
+		chunkSize = max(chunkSize, len(p))
 	}
+
 	for {
-		part := p[done:min(len(p), done+size)]
-		if !pace.Sleep(c.node.out.ReserveTransfer(len(part), 0), c.closed) {
-			return done, net.ErrClosed
+		chunk := p[written:min(len(p), written+chunkSize)]
+		if !pace.Sleep(c.node.out.ReserveTransfer(len(chunk), 0), c.closed) {
+			return written, net.ErrClosed
 		}
-		if to != nil {
-			to.recordSend(len(part), time.Now().Add(l.latency))
+		if outgoing != nil {
+			outgoing.recordSend(len(chunk), time.Now().Add(shared.latency))
 		}
-		n, err := c.Conn.Write(part)
+
+		n, err := c.Conn.Write(chunk)
 		c.node.sent.Add(int64(n))
-		done += n
-		if err != nil || done == len(p) {
-			return done, err
+		written += n
+		if err != nil || written == len(p) {
+			return written, err
 		}
 	}
 }
@@ -151,17 +164,21 @@ func (c *conn) Read(p []byte) (int, error) {
 	if n == 0 {
 		return n, err
 	}
+
 	if !c.node.waitUntilUnblocked(c.closed) {
 		return 0, net.ErrClosed
 	}
-	l := c.lookupSharedLinkState()
-	if l.local {
+
+	shared := c.lookupSharedLinkState()
+	if shared.local {
 		return n, err
 	}
+
+	// Hold the bytes back until both the incoming rate and the latency allow their delivery.
 	c.node.received.Add(int64(n))
 	wait := c.node.in.ReserveTransfer(n, 0)
-	if _, from := c.inFlightQueues(l); from != nil {
-		wait = max(wait, time.Until(from.recordReceive(n)))
+	if _, incoming := c.inFlightQueues(shared); incoming != nil {
+		wait = max(wait, time.Until(incoming.recordReceive(n)))
 	}
 	if !pace.Sleep(wait, c.closed) {
 		return 0, net.ErrClosed
@@ -181,16 +198,18 @@ func (c *conn) CloseWrite() error {
 func (c *conn) Close() error {
 	c.once.Do(func() {
 		close(c.closed)
+
 		c.node.mu.Lock()
 		delete(c.node.conns, c)
 		c.node.mu.Unlock()
+
 		if c.dialed {
-			w := c.node.net
-			w.mu.Lock()
-			if addr := c.LocalAddr().String(); w.dialed[addr] == c {
-				delete(w.dialed, addr)
+			network := c.node.net
+			network.mu.Lock()
+			if addr := c.LocalAddr().String(); network.dialed[addr] == c {
+				delete(network.dialed, addr)
 			}
-			w.mu.Unlock()
+			network.mu.Unlock()
 		}
 	})
 	return c.Conn.Close()
