@@ -25,10 +25,11 @@ const maxCodecBlock = 1 << 30
 //
 //	uncompressed length | chunk length | chunk | chunk length | chunk | ...
 type blockCodecReader struct {
-	r           *bufio.Reader
-	name        string
-	decodeChunk func(dst, src []byte, limit int) ([]byte, error) // decompresses src to at most limit bytes, reusing dst's memory
-	left        uint32                                           // uncompressed bytes remaining in the block
+	r    *bufio.Reader
+	name string
+	// decodeChunk decompresses src to at most limit bytes, reusing dst's memory.
+	decodeChunk func(dst, src []byte, limit int) ([]byte, error)
+	left        uint32 // uncompressed bytes remaining in the block
 	rest        []byte
 	buf         []byte
 	chunk       bytes.Buffer // grows only as data arrives, whatever length is declared
@@ -53,6 +54,7 @@ func (b *blockCodecReader) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+
 	n := copy(p, b.rest)
 	b.rest = b.rest[n:]
 	return n, nil
@@ -63,37 +65,42 @@ func (b *blockCodecReader) readChunk() error {
 		if _, err := b.r.Peek(1); err != nil {
 			return err
 		}
-		n, err := b.readLengthPrefix()
+		blockLen, err := b.readLengthPrefix()
 		if err != nil {
 			return err
 		}
-		b.left = n
+		b.left = blockLen
 	}
-	n, err := b.readLengthPrefix()
+
+	chunkLen, err := b.readLengthPrefix()
 	if err != nil {
 		return convertToUnexpectedEOF(err)
 	}
 	b.chunk.Reset()
-	if _, err := io.CopyN(&b.chunk, b.r, int64(n)); err != nil {
+	if _, err := io.CopyN(&b.chunk, b.r, int64(chunkLen)); err != nil {
 		return convertToUnexpectedEOF(err)
 	}
-	if b.buf, err = b.decodeChunk(b.buf[:0], b.chunk.Bytes(), int(b.left)); err != nil {
+
+	b.buf, err = b.decodeChunk(b.buf[:0], b.chunk.Bytes(), int(b.left))
+	if err != nil {
 		return err
 	}
 	if len(b.buf) == 0 {
 		return errors.New("corrupt: a block's chunks do not match its declared length")
 	}
+
 	b.left -= uint32(len(b.buf))
 	b.rest = b.buf
 	return nil
 }
 
 func (b *blockCodecReader) readLengthPrefix() (uint32, error) {
-	var h [4]byte
-	if _, err := io.ReadFull(b.r, h[:]); err != nil {
+	var prefix [4]byte
+	if _, err := io.ReadFull(b.r, prefix[:]); err != nil {
 		return 0, convertToUnexpectedEOF(err)
 	}
-	n := binary.BigEndian.Uint32(h[:])
+
+	n := binary.BigEndian.Uint32(prefix[:])
 	if n > maxCodecBlock {
 		return 0, fmt.Errorf("corrupt: invalid length of %d bytes", n)
 	}

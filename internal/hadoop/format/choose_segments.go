@@ -31,19 +31,21 @@ type segmentCopy struct {
 // agree on where segments start, because a NameNode finalizes one before it starts the next.
 func (s *Source) chooseSegments() error {
 	copies := map[dfs.TxID][]*segmentCopy{}
-	var start dfs.TxID // of the segment that should hold the first edit after the image
-	for _, d := range s.dirs {
-		for _, file := range d.files {
-			segment := parseSegmentName(filepath.Join(d.current, file.Name))
+	// start is the first transaction of the segment that should hold the first edit after the image.
+	var start dfs.TxID
+	for _, dir := range s.dirs {
+		for _, file := range dir.files {
+			segment := parseSegmentName(filepath.Join(dir.current, file.Name))
 			if segment.First == 0 {
 				continue
 			}
-			copies[segment.First] = append(copies[segment.First], &segmentCopy{Segment: segment, dir: d})
+			copies[segment.First] = append(copies[segment.First], &segmentCopy{Segment: segment, dir: dir})
 			if segment.First <= s.ImageTxID+1 {
 				start = max(start, segment.First)
 			}
 		}
 	}
+
 	s.LastTxID = s.ImageTxID
 	for _, first := range slices.Sorted(maps.Keys(copies)) {
 		path := copies[first][0].Path
@@ -57,12 +59,13 @@ func (s *Source) chooseSegments() error {
 				"other JournalNodes' directories, or leave out an outdated one",
 				s.Segments[len(s.Segments)-1].Path)
 		}
-		c, err := s.chooseCopy(copies[first])
+
+		chosen, err := s.chooseCopy(copies[first])
 		if err != nil {
 			return err
 		}
-		if c != nil {
-			s.appendSegment(c)
+		if chosen != nil {
+			s.appendSegment(chosen)
 		}
 	}
 	return nil
@@ -75,12 +78,13 @@ func (s *Source) appendSegment(c *segmentCopy) {
 		s.warnf("%s: ignored a torn tail at offset %d, after transaction %d",
 			c.Path, c.end.Offset, c.Last)
 	}
-	switch e := c.lastUpgrade; {
-	case e == nil || e.TxID <= s.ImageTxID:
-	case e.Code == OpRollingUpgradeStart:
-		s.upgradeErr = fmt.Errorf("%s, transaction %d: %w", c.Path, e.TxID, errRollingUpgrade)
+
+	switch upgrade := c.lastUpgrade; {
+	case upgrade == nil || upgrade.TxID <= s.ImageTxID:
+	case upgrade.Code == OpRollingUpgradeStart:
+		s.upgradeErr = fmt.Errorf("%s, transaction %d: %w", c.Path, upgrade.TxID, errRollingUpgrade)
 	default:
-		s.upgradeErr, s.upgradeEnd = nil, e.TxID
+		s.upgradeErr, s.upgradeEnd = nil, upgrade.TxID
 	}
 }
 
@@ -96,6 +100,8 @@ func (s *Source) chooseCopy(copies []*segmentCopy) (*segmentCopy, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// Find the best copy among the JournalNodes.
 	var best *segmentCopy
 	for _, c := range copies {
 		if c.InProgress {
@@ -105,6 +111,8 @@ func (s *Source) chooseCopy(copies []*segmentCopy) (*segmentCopy, error) {
 			best = c
 		}
 	}
+
+	// Unless that copy is finalized, a NameNode's own copy wins if it is longer.
 	if best == nil || best.InProgress {
 		for _, c := range copies {
 			if !c.dir.journalNode && (best == nil || c.Last > best.Last) {
@@ -112,6 +120,7 @@ func (s *Source) chooseCopy(copies []*segmentCopy) (*segmentCopy, error) {
 			}
 		}
 	}
+
 	if best == nil || best.Last <= s.LastTxID {
 		return nil, nil
 	}
@@ -120,9 +129,11 @@ func (s *Source) chooseCopy(copies []*segmentCopy) (*segmentCopy, error) {
 	if best.err == nil {
 		return best, nil
 	}
+
 	// Only a copy with the same edits may replace a damaged one.
 	for _, c := range copies {
-		if c.Last != best.Last || c.dir.journalNode && c.epoch < best.epoch {
+		fromOlderEpoch := c.dir.journalNode && c.epoch < best.epoch
+		if c.Last != best.Last || fromOlderEpoch {
 			continue
 		}
 		c.scan()
@@ -152,22 +163,24 @@ func resolveEpochs(copies []*segmentCopy) (valid []*segmentCopy, err error) {
 		case !c.InProgress:
 			c.epoch = finalizedEpoch
 		default:
-			writer, err := c.dir.readNumber(filepath.Join(c.dir.current, "last-writer-epoch"))
+			writerEpoch, err := c.dir.readNumber(filepath.Join(c.dir.current, "last-writer-epoch"))
 			if err != nil {
 				return nil, err
 			}
-			accepted, err := c.dir.readAcceptedEpoch(c.First)
+			acceptedEpoch, err := c.dir.readAcceptedEpoch(c.First)
 			if err != nil {
 				return nil, err
 			}
+
 			path := strings.TrimSuffix(c.Path, filepath.Ext(c.Path))
-			if download := fmt.Sprintf("%s.epoch=%d", path, accepted); exists(c.dir.fsys, download) {
+			download := fmt.Sprintf("%s.epoch=%d", path, acceptedEpoch)
+			if exists(c.dir.fsys, download) {
 				path = download
 			}
 			if c.Path != path {
 				continue
 			}
-			c.epoch = max(writer, accepted)
+			c.epoch = max(writerEpoch, acceptedEpoch)
 		}
 		valid = append(valid, c)
 	}
@@ -180,12 +193,14 @@ func (c *segmentCopy) scan() {
 		return
 	}
 	c.scanned = true
+
 	c.end, c.err = ReadSegment(c.dir.fsys, c.Path, func(e *Edit) error {
 		if e.Code == OpRollingUpgradeStart || e.Code == OpRollingUpgradeFinalize {
 			c.lastUpgrade = new(*e)
 		}
 		return nil
 	})
+
 	if c.InProgress && c.err == nil {
 		c.Last = max(c.Last, c.end.Last)
 	} else if c.InProgress {
@@ -197,20 +212,22 @@ func (c *segmentCopy) scan() {
 // that is unknown, it returns the highest ID, so that no other copy passes for complete.
 func (c *segmentCopy) findLastDespiteDamage() dfs.TxID {
 	const unknown = math.MaxInt64
-	r, err := OpenSegment(c.dir.fsys, c.Path)
+	reader, err := OpenSegment(c.dir.fsys, c.Path)
 	if err != nil {
 		return unknown
 	}
-	defer r.Close()
+	defer reader.Close()
+
 	last := c.First
 	for err == nil {
-		_, err = r.Next()
-		last = max(last, r.end.Last)
+		_, err = reader.Next()
+		last = max(last, reader.end.Last)
 		if err != nil && err != io.EOF {
-			last = max(last, r.nextTxID())
-			err = r.SkipDamage()
+			last = max(last, reader.nextTxID())
+			err = reader.SkipDamage()
 		}
 	}
+
 	if err != io.EOF {
 		return unknown
 	}

@@ -54,6 +54,8 @@ func (z *zlibStreams) Read(p []byte) (int, error) {
 	if err != io.EOF {
 		return n, err
 	}
+
+	// One stream has ended. If more data follows, it is the next stream.
 	if _, err := z.source.Peek(1); err != nil {
 		return n, err
 	}

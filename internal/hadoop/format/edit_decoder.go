@@ -192,6 +192,7 @@ func (d *editDecoder) decode(e *Edit, body []byte) error {
 	default:
 		d.failf("unknown operation")
 	}
+
 	if len(d.rest) > 0 {
 		d.failf("%d bytes follow the last field of layout version %d", len(d.rest), d.layout)
 	}
@@ -206,23 +207,23 @@ func (d *editDecoder) readFile(e *Edit) {
 	e.AccessTime = d.readLong()
 	e.BlockSize = d.readLong()
 	for range d.repeat(d.readInt()) {
-		var b dfs.Block
-		b.ID = dfs.BlockID(d.readLong())
-		b.Length = d.readLong()
-		b.GenStamp = dfs.GenStamp(d.readLong())
-		e.Blocks = append(e.Blocks, b)
+		var block dfs.Block
+		block.ID = dfs.BlockID(d.readLong())
+		block.Length = d.readLong()
+		block.GenStamp = dfs.GenStamp(d.readLong())
+		e.Blocks = append(e.Blocks, block)
 	}
 	d.readPermission(e)
 }
 
 // readBlockDeltas reads blocks whose length and generation stamp are relative to the previous one.
 func (d *editDecoder) readBlockDeltas() (blocks []dfs.Block) {
-	var b dfs.Block
+	var block dfs.Block
 	for range d.repeat(d.readVLong()) {
-		b.ID = dfs.BlockID(d.readLong())
-		b.Length += d.readVLong()
-		b.GenStamp += dfs.GenStamp(d.readVLong())
-		blocks = append(blocks, b)
+		block.ID = dfs.BlockID(d.readLong())
+		block.Length += d.readVLong()
+		block.GenStamp += dfs.GenStamp(d.readVLong())
+		blocks = append(blocks, block)
 	}
 	return blocks
 }
@@ -275,8 +276,10 @@ func (d *editDecoder) readACLMessage() (path string, acl []dfs.ACLEntry) {
 				d.failf("invalid ACL entry")
 			}
 			acl = append(acl, dfs.ACLEntry{
-				Type: dfs.ACLType(f.value[1]), Scope: dfs.ACLScope(f.value[2]),
-				Perm: dfs.Access(f.value[3]), Name: f.text(4),
+				Type:  dfs.ACLType(f.value[1]),
+				Scope: dfs.ACLScope(f.value[2]),
+				Perm:  dfs.Access(f.value[3]),
+				Name:  f.text(4),
 			})
 		}
 	}
@@ -295,7 +298,8 @@ func (d *editDecoder) readXAttrs() (path string, attrs []dfs.XAttr) {
 				d.failf("unknown namespace %d of an extended attribute", f.value[1])
 			}
 			attrs = append(attrs, dfs.XAttr{
-				Space: dfs.XAttrNamespace(f.value[1]), Name: f.text(2),
+				Space: dfs.XAttrNamespace(f.value[1]),
+				Name:  f.text(2),
 				Value: bytes.Clone(f.data[3]),
 			})
 		}
@@ -317,56 +321,60 @@ func (d *editDecoder) readTokenIdentifier() (id token.Delegation) {
 	return id
 }
 
-func (d *editDecoder) readECPolicy() (p ECPolicy) {
-	p.Codec = d.readString()
-	p.Data = int(d.readInt())
-	p.Parity = int(d.readInt())
-	p.CellSize = int(d.readInt())
+func (d *editDecoder) readECPolicy() (policy ECPolicy) {
+	policy.Codec = d.readString()
+	policy.Data = int(d.readInt())
+	policy.Parity = int(d.readInt())
+	policy.CellSize = int(d.readInt())
 	for range d.repeat(d.readInt()) {
-		p.Options = append(p.Options, ECOption{Key: d.readString(), Value: d.readString()})
+		policy.Options = append(policy.Options, ECOption{Key: d.readString(), Value: d.readString()})
 	}
-	p.Name = dfs.ECPolicyName(p.Codec, p.Data, p.Parity, p.CellSize)
-	return p
+	policy.Name = dfs.ECPolicyName(policy.Codec, policy.Data, policy.Parity, policy.CellSize)
+	return policy
 }
 
-func (d *editDecoder) readCacheDirective() (c CacheDirective) {
-	c.ID = d.readLong()
+func (d *editDecoder) readCacheDirective() (directive CacheDirective) {
+	directive.ID = d.readLong()
+
+	// Each bit of flags says whether one of the optional fields follows.
 	flags := d.readInt()
 	if flags&1 != 0 {
-		c.Path = new(d.readString())
+		directive.Path = new(d.readString())
 	}
 	if flags&2 != 0 {
-		c.Replication = new(int64(d.readShort()))
+		directive.Replication = new(int64(d.readShort()))
 	}
 	if flags&4 != 0 {
-		c.Pool = new(d.readString())
+		directive.Pool = new(d.readString())
 	}
 	if flags&8 != 0 {
-		c.Expiry = new(d.readLong())
+		directive.Expiry = new(d.readLong())
 	}
-	return c
+	return directive
 }
 
-func (d *editDecoder) readCachePool() (c CachePool) {
-	c.Name = d.readString()
+func (d *editDecoder) readCachePool() (pool CachePool) {
+	pool.Name = d.readString()
+
+	// Each bit of flags says whether one of the optional fields follows.
 	flags := d.readInt()
 	if flags&1 != 0 {
-		c.Owner = new(d.readString())
+		pool.Owner = new(d.readString())
 	}
 	if flags&2 != 0 {
-		c.Group = new(d.readString())
+		pool.Group = new(d.readString())
 	}
 	if flags&4 != 0 {
-		c.Mode = new(int64(d.readMode()))
+		pool.Mode = new(int64(d.readMode()))
 	}
 	if flags&8 != 0 {
-		c.Limit = new(d.readLong())
+		pool.Limit = new(d.readLong())
 	}
 	if flags&16 != 0 {
-		c.MaxRelativeExpiry = new(d.readLong())
+		pool.MaxRelativeExpiry = new(d.readLong())
 	}
 	if flags&32 != 0 {
-		c.Replication = new(int64(d.readShort()))
+		pool.Replication = new(int64(d.readShort()))
 	}
-	return c
+	return pool
 }

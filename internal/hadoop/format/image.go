@@ -81,6 +81,7 @@ func OpenImage(fsys vfs.FS, path string) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	img := &Image{Header: Header{Path: path}, file: file, sections: map[string]extent{}}
 	steps := []func() error{img.readSummary, img.readNameSystem, img.readStrings, img.readInodeHeader}
 	for _, step := range steps {
@@ -114,10 +115,11 @@ func (img *Image) readSummary() (err error) {
 	if err != nil {
 		return err
 	}
+
 	const advice = "the image is truncated or corrupt; use a copy from another name directory"
 	magic := make([]byte, len(ImageMagic))
-	end := img.Size - 4
-	if end < int64(len(magic)) {
+	lengthOffset := img.Size - 4
+	if lengthOffset < int64(len(magic)) {
 		return errorAt(img.Path, "header", 0, "the file has only %d bytes: %s", img.Size, advice)
 	}
 	if err := vfs.ReadFull(img.file, magic, 0); err != nil {
@@ -127,18 +129,20 @@ func (img *Image) readSummary() (err error) {
 		return errorAt(img.Path, "header", 0, "not an image of Hadoop 2.7 or later")
 	}
 
+	// The summary precedes its length, which is in the last 4 bytes of the file.
 	tail := make([]byte, min(img.Size-int64(len(magic)), maxSummarySize))
 	if err := vfs.ReadFull(img.file, tail, img.Size-int64(len(tail))); err != nil {
-		return errorAt(img.Path, sectionSummary, end, "%w", err)
+		return errorAt(img.Path, sectionSummary, lengthOffset, "%w", err)
 	}
-	length := int64(binary.BigEndian.Uint32(tail[len(tail)-4:]))
+	summaryLen := int64(binary.BigEndian.Uint32(tail[len(tail)-4:]))
 	tail = tail[:len(tail)-4]
-	summary, n := protowire.ConsumeBytes(tail[max(int64(len(tail))-length, 0):])
-	if int64(n) != length || len(summary) == 0 {
-		return errorAt(img.Path, sectionSummary, end, "no summary at the end: %s", advice)
+	summary, n := protowire.ConsumeBytes(tail[max(int64(len(tail))-summaryLen, 0):])
+	if int64(n) != summaryLen || len(summary) == 0 {
+		return errorAt(img.Path, sectionSummary, lengthOffset, "no summary at the end: %s", advice)
 	}
-	if err := img.decodeSummary(summary, end-length); err != nil {
-		return errorAt(img.Path, sectionSummary, end-length, "%w", err)
+
+	if err := img.decodeSummary(summary, lengthOffset-summaryLen); err != nil {
+		return errorAt(img.Path, sectionSummary, lengthOffset-summaryLen, "%w", err)
 	}
 	return nil
 }
@@ -150,6 +154,7 @@ func (img *Image) decodeSummary(summary []byte, limit int64) error {
 	if m.err != nil {
 		return m.err
 	}
+
 	img.Layout, img.Codec = int32(head.value[2]), head.text(3)
 	if err := checkLayout(img.Layout); err != nil {
 		return err
@@ -161,26 +166,29 @@ func (img *Image) decodeSummary(summary []byte, limit int64) error {
 		return fmt.Errorf("unsupported codec %q; save the image again with dfs.image.compress=false",
 			img.Codec)
 	}
+
+	// Each occurrence of field 4 locates one section.
 	for m.next() {
 		if m.num != 4 {
 			continue
 		}
 		f := collectFields(m.nested())
 		name := f.text(1)
-		e := extent{offset: int64(f.value[3]), length: int64(f.value[2])}
+		bounds := extent{offset: int64(f.value[3]), length: int64(f.value[2])}
 		switch {
 		case strings.HasSuffix(name, "_SUB"): // a second index entry for a part of a section
 		case !slices.Contains(knownSections, name):
 			m.failf("unknown section %q", name)
 		case img.HasSection(name):
 			m.failf("section %s is listed twice", name)
-		case e.offset < int64(len(ImageMagic)) || e.length < 0 || e.length > limit-e.offset:
+		case bounds.offset < int64(len(ImageMagic)) || bounds.length < 0 || bounds.length > limit-bounds.offset:
 			m.failf("section %s (%d bytes at offset %d) is outside the image's data: the image is "+
-				"truncated or corrupt", name, e.length, e.offset)
+				"truncated or corrupt", name, bounds.length, bounds.offset)
 		default:
-			img.sections[name] = e
+			img.sections[name] = bounds
 		}
 	}
+
 	for _, name := range []string{SectionNameSystem, SectionStrings, SectionInodes} {
 		if !img.HasSection(name) {
 			m.failf("section %s is missing", name)
@@ -192,9 +200,15 @@ func (img *Image) decodeSummary(summary []byte, limit int64) error {
 // Verify decodes every section and returns the first error.
 func (img *Image) Verify() error {
 	errs := []error{
-		dropValue(img.ReadECPolicies()), img.ReadInodes(ignore), img.ReadReferences(ignore),
-		dropValue(img.ReadSnapshots()), img.ReadDirEntries(ignore), img.ReadOpenFiles(ignore),
-		img.ReadDiffs(ignore), dropValue(img.ReadSecrets()), dropValue(img.ReadCaches()),
+		dropValue(img.ReadECPolicies()),
+		img.ReadInodes(ignore),
+		img.ReadReferences(ignore),
+		dropValue(img.ReadSnapshots()),
+		img.ReadDirEntries(ignore),
+		img.ReadOpenFiles(ignore),
+		img.ReadDiffs(ignore),
+		dropValue(img.ReadSecrets()),
+		dropValue(img.ReadCaches()),
 	}
 	return cmp.Or(errs...)
 }

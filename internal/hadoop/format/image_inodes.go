@@ -34,6 +34,7 @@ func (img *Image) readStrings() error {
 		if head.value[2] > 3 {
 			s.failf("invalid number of mask bits: %d", head.value[2])
 		}
+
 		for m := range s.take(head.value[1]) {
 			f := collectFields(m)
 			img.strings.names[uint32(f.value[1])] = f.text(2)
@@ -72,17 +73,17 @@ func (img *Image) ReadInodes(visit func(*Inode) error) error {
 // inodes in the order of a hash table, which interleaves several runs of IDs; this separates them.
 func (img *Image) ReadInodesInRuns(visit func(*Inode) error) error {
 	return img.readInodeSection(func(s *sectionReader) {
-		var w inodeWindow
+		var window inodeWindow
 		var in Inode
 		for s.hasMore() {
-			w.fill(s)
-			for _, key := range w.keys {
+			window.fill(s)
+			for _, key := range window.keys {
 				if s.err != nil {
 					return
 				}
-				r := w.records[key%windowRecords]
-				s.start = r.offset
-				s.decodeInode(&in, s.newMessage(w.data[r.start:r.end]))
+				record := window.records[key%windowRecords]
+				s.start = record.offset
+				s.decodeInode(&in, s.newMessage(window.data[record.start:record.end]))
 				if s.err == nil {
 					s.err = visit(&in)
 				}
@@ -112,11 +113,15 @@ type windowRecord struct {
 
 // fill replaces the window's records with the next ones of s.
 func (w *inodeWindow) fill(s *sectionReader) {
-	*w = inodeWindow{w.data[:0], w.records[:0], w.keys[:0]}
+	*w = inodeWindow{data: w.data[:0], records: w.records[:0], keys: w.keys[:0]}
 	for len(w.records) < windowRecords && len(w.data) < windowBytes && s.hasMore() {
 		m := s.next()
 		w.keys = append(w.keys, findInodeID(m)*windowRecords+uint64(len(w.records)))
-		w.records = append(w.records, windowRecord{s.start, len(w.data), len(w.data) + len(m.rest)})
+		w.records = append(w.records, windowRecord{
+			offset: s.start,
+			start:  len(w.data),
+			end:    len(w.data) + len(m.rest),
+		})
 		w.data = append(w.data, m.rest...)
 	}
 	slices.Sort(w.keys)
@@ -137,9 +142,13 @@ func (img *Image) ReadDirectories(visit func(*Inode) error) error {
 		var in Inode
 		for s.hasMore() {
 			m := s.next()
-			if first := m; first.next() && first.num == 1 && first.value != uint64(Directory) {
+			// Skip the record if its first field is the type, and that is not Directory. Reading
+			// from a copy leaves m at the start for decodeInode.
+			first := m
+			if first.next() && first.num == 1 && first.value != uint64(Directory) {
 				continue
 			}
+
 			s.decodeInode(&in, m)
 			if s.err == nil && in.Type == Directory {
 				s.err = visit(&in)
@@ -160,8 +169,12 @@ func (img *Image) readInodeSection(readInodes func(*sectionReader)) error {
 
 func (s *sectionReader) decodeInode(in *Inode, m message) {
 	*in = Inode{
-		ACL: in.ACL[:0], XAttrs: in.XAttrs[:0], Blocks: in.Blocks[:0], TypeQuotas: in.TypeQuotas[:0],
+		ACL:        in.ACL[:0],
+		XAttrs:     in.XAttrs[:0],
+		Blocks:     in.Blocks[:0],
+		TypeQuotas: in.TypeQuotas[:0],
 	}
+
 	var statedType uint64
 	for m.next() {
 		switch m.num {
@@ -182,6 +195,7 @@ func (s *sectionReader) decodeInode(in *Inode, m message) {
 			s.decodePermission(in, f.value[1])
 		}
 	}
+
 	if in.Type == 0 || uint64(in.Type) != statedType {
 		s.failf("inode %d has type %d, but not the attributes of that type", in.ID, statedType)
 	}
@@ -258,11 +272,11 @@ func (s *sectionReader) decodeDirectory(in *Inode, m message) {
 			quotas := m.nested()
 			for quotas.next() {
 				f := collectFields(quotas.nested())
-				q := TypeQuota{Type: dfs.StorageType(f.value[1]), Limit: int64(f.value[2])}
-				if !slices.Contains(StorageTypes, q.Type) {
+				quota := TypeQuota{Type: dfs.StorageType(f.value[1]), Limit: int64(f.value[2])}
+				if !slices.Contains(StorageTypes, quota.Type) {
 					s.failf("unknown storage type %d", f.value[1])
 				}
-				in.TypeQuotas = append(in.TypeQuotas, q)
+				in.TypeQuotas = append(in.TypeQuotas, quota)
 			}
 		}
 	}
@@ -288,12 +302,13 @@ func (s *sectionReader) decodeACL(in *Inode, m message) {
 			s.failf("corrupt record: invalid ACL")
 			return
 		}
-		for b := range slices.Chunk(m.data, 4) {
-			entry, kind := decodeACLBits(b[0]), userName
+
+		for packed := range slices.Chunk(m.data, 4) {
+			entry, kind := decodeACLBits(packed[0]), userName
 			if entry.Type == dfs.ACLGroup {
 				kind = groupName
 			}
-			entry.Name = s.lookUpName(kind, uint64(binary.LittleEndian.Uint32(b)>>6))
+			entry.Name = s.lookUpName(kind, uint64(binary.LittleEndian.Uint32(packed)>>6))
 			in.ACL = append(in.ACL, entry)
 		}
 	}
@@ -302,7 +317,9 @@ func (s *sectionReader) decodeACL(in *Inode, m message) {
 // decodeACLBits decodes the low 6 bits of b: scope (1), type (2), permissions (3).
 func decodeACLBits(b byte) dfs.ACLEntry {
 	return dfs.ACLEntry{
-		Scope: dfs.ACLScope(b >> 5 & 1), Type: dfs.ACLType(b >> 3 & 3), Perm: dfs.Access(b & 7),
+		Scope: dfs.ACLScope(b >> 5 & 1),
+		Type:  dfs.ACLType(b >> 3 & 3),
+		Perm:  dfs.Access(b & 7),
 	}
 }
 
@@ -326,16 +343,16 @@ func (s *sectionReader) decodeXAttrs(in *Inode, m message) {
 // reused after visit returns.
 func (img *Image) ReadDirEntries(visit func(*DirEntry) error) error {
 	return img.readSection(SectionDirEntries, func(s *sectionReader) {
-		readEach(s, visit, func(e *DirEntry, m message) {
-			*e = DirEntry{Children: e.Children[:0], RefChildren: e.RefChildren[:0]}
+		readEach(s, visit, func(entry *DirEntry, m message) {
+			*entry = DirEntry{Children: entry.Children[:0], RefChildren: entry.RefChildren[:0]}
 			for m.next() {
 				switch m.num {
 				case 1:
-					e.Parent = dfs.InodeID(m.value)
+					entry.Parent = dfs.InodeID(m.value)
 				case 2:
-					e.Children = appendVarints(e.Children, &m)
+					entry.Children = appendVarints(entry.Children, &m)
 				case 3:
-					e.RefChildren = appendVarints(e.RefChildren, &m)
+					entry.RefChildren = appendVarints(entry.RefChildren, &m)
 				}
 			}
 		})

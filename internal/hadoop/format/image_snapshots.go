@@ -7,38 +7,42 @@ import (
 )
 
 // ReadSnapshots returns the snapshottable directories and their snapshots.
-func (img *Image) ReadSnapshots() (t SnapshotTable, err error) {
+func (img *Image) ReadSnapshots() (table SnapshotTable, err error) {
 	err = img.readSection(SectionSnapshots, func(s *sectionReader) {
 		var count uint64
 		head := s.next()
 		for head.next() {
 			switch head.num {
 			case 1:
-				t.NextID = int32(head.value)
+				table.NextID = int32(head.value)
 			case 2:
-				t.Snapshottable = appendVarints(t.Snapshottable, &head)
+				table.Snapshottable = appendVarints(table.Snapshottable, &head)
 			case 3:
 				count = head.value
 			}
 		}
+
 		for m := range s.take(count) {
 			f := collectFields(cloneMessage(m))
 			snapshot := Snapshot{ID: int32(f.value[1])}
 			s.decodeInode(&snapshot.Root, s.newMessage(f.data[2]))
-			t.Snapshots = append(t.Snapshots, snapshot)
+			table.Snapshots = append(table.Snapshots, snapshot)
 		}
 	})
-	return t, err
+	return table, err
 }
 
 // ReadReferences calls visit for each reference, in index order. The caller may keep it.
 func (img *Image) ReadReferences(visit func(*Reference) error) error {
 	return img.readSection(SectionReferences, func(s *sectionReader) {
-		readEach(s, passCopy(visit), func(r *Reference, m message) {
+		readEach(s, passCopy(visit), func(ref *Reference, m message) {
 			f := collectFields(m)
-			*r = Reference{
-				Inode: dfs.InodeID(f.value[1]), Name: bytes.Clone(f.data[2]),
-				IsDst: f.has[3], DstSnapshot: int32(f.value[3]), LastSnapshot: int32(f.value[4]),
+			*ref = Reference{
+				Inode:        dfs.InodeID(f.value[1]),
+				Name:         bytes.Clone(f.data[2]),
+				IsDst:        f.has[3],
+				DstSnapshot:  int32(f.value[3]),
+				LastSnapshot: int32(f.value[4]),
 			}
 		})
 	})
@@ -50,12 +54,14 @@ func (img *Image) ReadDiffs(visit func(*DiffList) error) error {
 		readEach(s, passCopy(visit), func(list *DiffList, m message) {
 			head := collectFields(m)
 			*list = DiffList{Type: InodeType(head.value[1]), Inode: dfs.InodeID(head.value[2])}
+
 			decode := s.decodeFileDiff
 			if list.Type == Directory {
 				decode = s.decodeDirectoryDiff
 			} else if list.Type != File {
 				s.failf("unknown diff type %d", head.value[1])
 			}
+
 			for m := range s.take(head.value[3]) {
 				list.Diffs = append(list.Diffs, decode(cloneMessage(m)))
 			}
@@ -63,51 +69,52 @@ func (img *Image) ReadDiffs(visit func(*DiffList) error) error {
 	})
 }
 
-func (s *sectionReader) decodeFileDiff(m message) (d Diff) {
+func (s *sectionReader) decodeFileDiff(m message) (diff Diff) {
 	for m.next() {
 		switch m.num {
 		case 1:
-			d.Snapshot = int32(m.value)
+			diff.Snapshot = int32(m.value)
 		case 2:
-			d.FileSize = int64(m.value)
+			diff.FileSize = int64(m.value)
 		case 3:
-			d.Name = m.data
+			diff.Name = m.data
 		case 4:
-			d.Copy = new(Inode)
-			s.decodeFile(d.Copy, m.nested())
+			diff.Copy = new(Inode)
+			s.decodeFile(diff.Copy, m.nested())
 		case 5:
-			d.Blocks = append(d.Blocks, decodeBlock(m.nested()))
+			diff.Blocks = append(diff.Blocks, decodeBlock(m.nested()))
 		}
 	}
-	return d
+	return diff
 }
 
 // decodeDirectoryDiff decodes m and the records of created children that follow it.
-func (s *sectionReader) decodeDirectoryDiff(m message) (d Diff) {
-	var created uint64
+func (s *sectionReader) decodeDirectoryDiff(m message) (diff Diff) {
+	var numCreated uint64
 	for m.next() {
 		switch m.num {
 		case 1:
-			d.Snapshot = int32(m.value)
+			diff.Snapshot = int32(m.value)
 		case 2:
-			d.NumChildren = int32(m.value)
+			diff.NumChildren = int32(m.value)
 		case 3:
-			d.IsSnapshotRoot = m.value != 0
+			diff.IsSnapshotRoot = m.value != 0
 		case 4:
-			d.Name = m.data
+			diff.Name = m.data
 		case 5:
-			d.Copy = new(Inode)
-			s.decodeDirectory(d.Copy, m.nested())
+			diff.Copy = new(Inode)
+			s.decodeDirectory(diff.Copy, m.nested())
 		case 6:
-			created = m.value
+			numCreated = m.value
 		case 7:
-			d.Deleted = appendVarints(d.Deleted, &m)
+			diff.Deleted = appendVarints(diff.Deleted, &m)
 		case 8:
-			d.DeletedRefs = appendVarints(d.DeletedRefs, &m)
+			diff.DeletedRefs = appendVarints(diff.DeletedRefs, &m)
 		}
 	}
-	for m := range s.take(created) {
-		d.Created = append(d.Created, bytes.Clone(collectFields(m).data[1]))
+
+	for m := range s.take(numCreated) {
+		diff.Created = append(diff.Created, bytes.Clone(collectFields(m).data[1]))
 	}
-	return d
+	return diff
 }

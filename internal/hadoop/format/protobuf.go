@@ -20,6 +20,7 @@ func (m *message) next() bool {
 	if len(m.rest) == 0 || m.err != nil {
 		return false
 	}
+
 	// Half of all fields have a tag of one byte, and then a number or length of one byte.
 	if b := m.rest; len(b) >= 2 && b[0]|b[1] < 0x80 && b[0] >= 1<<3 {
 		m.num, m.typ = uint64(b[0]>>3), protowire.Type(b[0]&7)
@@ -34,6 +35,8 @@ func (m *message) next() bool {
 			return true
 		}
 	}
+
+	// In the general case, decode the tag and then the value.
 	tag, n := uint64(m.rest[0]), 1
 	if tag >= 0x80 {
 		tag, n = protowire.ConsumeVarint(m.rest)
@@ -43,19 +46,20 @@ func (m *message) next() bool {
 		m.failf("corrupt record: invalid field tag")
 		return false
 	}
-	b := m.rest[n:]
+
+	afterTag := m.rest[n:]
 	m.value, m.data = 0, nil
 	switch m.typ {
 	case protowire.VarintType:
-		m.value, n = protowire.ConsumeVarint(b)
+		m.value, n = protowire.ConsumeVarint(afterTag)
 	case protowire.BytesType:
-		m.data, n = protowire.ConsumeBytes(b)
+		m.data, n = protowire.ConsumeBytes(afterTag)
 	case protowire.Fixed64Type:
-		m.value, n = protowire.ConsumeFixed64(b)
+		m.value, n = protowire.ConsumeFixed64(afterTag)
 	case protowire.Fixed32Type:
-		var v uint32
-		v, n = protowire.ConsumeFixed32(b)
-		m.value = uint64(v)
+		var fixed32 uint32
+		fixed32, n = protowire.ConsumeFixed32(afterTag)
+		m.value = uint64(fixed32)
 	default:
 		n = -1
 	}
@@ -63,7 +67,8 @@ func (m *message) next() bool {
 		m.failf("corrupt record: field %d is invalid or incomplete", m.num)
 		return false
 	}
-	m.rest = b[n:]
+
+	m.rest = afterTag[n:]
 	return true
 }
 
@@ -95,6 +100,7 @@ func appendVarints[T ~uint32 | ~uint64](list []T, m *message) []T {
 	if m.typ == protowire.VarintType {
 		return append(list, T(m.value))
 	}
+
 	for b := m.data; len(b) > 0; {
 		v, n := protowire.ConsumeVarint(b)
 		if n < 0 {

@@ -37,13 +37,14 @@ func (img *Image) openSection(name string) *sectionReader {
 	s := &sectionReader{img: img, name: name, extent: img.sections[name]}
 	size := int(min(s.length, readBufferSize))
 	s.in = bufio.NewReaderSize(io.NewSectionReader(img.file, s.offset, s.length), size)
+
 	if img.Codec != "" && s.length > 0 {
-		r, err := decompressors[img.Codec](s.in)
+		decompressed, err := decompressors[img.Codec](s.in)
 		if err != nil {
 			s.failf("cannot decompress: %w", err)
 			return s
 		}
-		s.in = bufio.NewReaderSize(r, size)
+		s.in = bufio.NewReaderSize(decompressed, size)
 	}
 	return s
 }
@@ -53,6 +54,7 @@ func (img *Image) readSection(name string, decode func(s *sectionReader)) error 
 	if !img.HasSection(name) {
 		return nil
 	}
+
 	s := img.openSection(name)
 	decode(s)
 	if s.hasMore() {
@@ -77,12 +79,13 @@ func (s *sectionReader) locateError() error {
 	if s.err == nil {
 		return nil
 	}
-	e := &Error{File: s.img.Path, Section: s.name, Offset: s.offset + s.start, Err: s.err}
+
+	located := &Error{File: s.img.Path, Section: s.name, Offset: s.offset + s.start, Err: s.err}
 	if s.img.Codec != "" {
-		e.Offset = s.offset
-		e.Err = fmt.Errorf("after %d decompressed bytes: %w", s.start, s.err)
+		located.Offset = s.offset
+		located.Err = fmt.Errorf("after %d decompressed bytes: %w", s.start, s.err)
 	}
-	return e
+	return located
 }
 
 // hasMore reports whether another record follows. It invalidates the current one.
@@ -90,6 +93,7 @@ func (s *sectionReader) hasMore() bool {
 	if s.err != nil {
 		return false
 	}
+
 	s.start = s.end
 	_, err := s.in.Peek(1)
 	if err != io.EOF {
@@ -104,17 +108,18 @@ func (s *sectionReader) next() message {
 	if s.err != nil {
 		return m
 	}
+
 	s.start = s.end
 	prefix, err := s.in.Peek(binary.MaxVarintLen32)
-	length, n := binary.Uvarint(prefix)
-	s.end += int64(n) + int64(length)
+	length, prefixLen := binary.Uvarint(prefix)
+	s.end += int64(prefixLen) + int64(length)
 	s.records++
 	switch {
 	case err != nil && err != io.EOF:
 		s.err = err
 	case len(prefix) == 0:
 		s.failf("the section ends before its last record")
-	case n <= 0 || length > maxRecordSize:
+	case prefixLen <= 0 || length > maxRecordSize:
 		s.failf("corrupt record: invalid length")
 	case s.end/maxBytesPerByte > s.length || s.records/maxRecordsPerByte > s.length:
 		s.failf("corrupt record: too much data for a section of %d bytes", s.length)
@@ -122,10 +127,11 @@ func (s *sectionReader) next() message {
 	if s.err != nil {
 		return m
 	}
-	record, err := readBytes(s.in, n+int(length), &s.large)
+
+	record, err := readBytes(s.in, prefixLen+int(length), &s.large)
 	switch err {
 	case nil:
-		m.rest = record[n:]
+		m.rest = record[prefixLen:]
 	case io.EOF:
 		s.failf("the section ends within a record of %d bytes", length)
 	default:
@@ -154,6 +160,7 @@ func readBytes(in *bufio.Reader, n int, large *bytes.Buffer) ([]byte, error) {
 		_, err := io.CopyN(large, in, int64(n))
 		return large.Bytes(), err
 	}
+
 	b, err := in.Peek(n)
 	if err == nil {
 		_, err = in.Discard(n)

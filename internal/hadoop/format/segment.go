@@ -95,6 +95,7 @@ func OpenSegment(fsys vfs.FS, path string) (*SegmentReader, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &SegmentReader{segment: parseSegmentName(path), file: file}
 	if err := r.readHeader(); err != nil {
 		return nil, errors.Join(errorAt(path, "header", 0, "%w", err), file.Close())
@@ -107,8 +108,11 @@ func (r *SegmentReader) readHeader() (err error) {
 	if err != nil {
 		return err
 	}
+
 	r.searchBudget = 16 * r.size
 	r.in = bufio.NewReaderSize(nil, int(min(r.size, readBufferSize)))
+
+	// An in-progress segment may lack its header, if the NameNode stopped before it wrote one.
 	if r.segment.InProgress {
 		blank, err := r.isPaddingFrom(0)
 		if err != nil || blank || r.size < segmentHeaderSize {
@@ -116,6 +120,7 @@ func (r *SegmentReader) readHeader() (err error) {
 			return err
 		}
 	}
+
 	if r.size < segmentHeaderSize {
 		return fmt.Errorf("the segment is truncated to %d bytes", r.size)
 	}
@@ -123,6 +128,7 @@ func (r *SegmentReader) readHeader() (err error) {
 	if err := vfs.ReadFull(r.file, header[:], 0); err != nil {
 		return err
 	}
+
 	r.Layout = int32(binary.BigEndian.Uint32(header[:]))
 	if err := checkLayout(r.Layout); err != nil {
 		return err
@@ -130,6 +136,7 @@ func (r *SegmentReader) readHeader() (err error) {
 	if flags := binary.BigEndian.Uint32(header[4:]); flags != 0 {
 		return fmt.Errorf("unknown layout flags %#x", flags)
 	}
+
 	r.decoder.layout = r.Layout
 	r.resumeAt(segmentHeaderSize)
 	return nil
@@ -174,13 +181,15 @@ func (r *SegmentReader) Next() (*Edit, error) {
 	if !isValidFrame(frame) {
 		return nil, r.classifyEnd(frame)
 	}
-	e := &r.edit
-	*e = Edit{Code: OpCode(frame[0]), TxID: frameTxID(frame)}
-	if err := r.decoder.decode(e, frame[frameHeaderSize:len(frame)-crc32.Size]); err != nil {
-		return nil, r.errorf("transaction %d (%v): %w", e.TxID, e.Code, err)
+
+	edit := &r.edit
+	*edit = Edit{Code: OpCode(frame[0]), TxID: frameTxID(frame)}
+	if err := r.decoder.decode(edit, frame[frameHeaderSize:len(frame)-crc32.Size]); err != nil {
+		return nil, r.errorf("transaction %d (%v): %w", edit.TxID, edit.Code, err)
 	}
-	r.end = SegmentEnd{Last: e.TxID, Offset: r.start + int64(len(frame))}
-	return e, nil
+
+	r.end = SegmentEnd{Last: edit.TxID, Offset: r.start + int64(len(frame))}
+	return edit, nil
 }
 
 // readFrame returns the frame at r.start, or nil if no frame of the stated length can be there.
@@ -188,10 +197,12 @@ func (r *SegmentReader) readFrame() ([]byte, error) {
 	if r.size-r.start < minFrameSize {
 		return nil, nil
 	}
+
 	header, err := r.in.Peek(frameHeaderSize)
 	if err != nil {
 		return nil, err
 	}
+
 	size := r.frameSize(header, r.start)
 	if size == 0 {
 		return nil, nil
@@ -234,6 +245,8 @@ func (r *SegmentReader) classifyEnd(frame []byte) error {
 	case !r.segment.InProgress:
 		return r.errorf("transaction %d is truncated or corrupt; %s", r.nextTxID(), advice)
 	}
+
+	// The segment is in progress, so this is a torn tail unless a valid frame follows.
 	offset, err := r.findFrame()
 	if err == io.EOF {
 		r.end.Torn = true
@@ -251,6 +264,7 @@ func isFullyWritten(frame []byte, offset int64) bool {
 	if isPadding(frame[len(frame)-1:]) {
 		return false
 	}
+
 	for len(frame) > 0 {
 		n := min(int64(len(frame)), sectorSize-offset%sectorSize)
 		if isPadding(frame[:n]) {
@@ -292,11 +306,13 @@ func (r *SegmentReader) findFrame() (int64, error) {
 		if err != nil {
 			return 0, r.errorf("%w", err)
 		}
+
 		size := r.frameSize(header, offset)
 		plausibleID := lowest == 0 || frameTxID(header)-lowest <= dfs.TxID(r.size/minFrameSize)
 		if size == 0 || OpCode(header[0]) >= NumOpCodes || !plausibleID {
 			continue
 		}
+
 		r.searchBudget -= size
 		if r.searchBudget < 0 {
 			return 0, r.errorf("transaction %d and many after it are corrupt", lowest)
@@ -325,27 +341,30 @@ func (r *SegmentReader) SkipDamage() error {
 // ReadSegment calls visit for each edit of a segment. It checks that the transaction IDs are
 // consecutive and match the file's name. An error from visit is wrapped in an [*Error].
 func ReadSegment(fsys vfs.FS, path string, visit func(*Edit) error) (SegmentEnd, error) {
-	r, err := OpenSegment(fsys, path)
+	reader, err := OpenSegment(fsys, path)
 	if err != nil {
 		return SegmentEnd{}, err
 	}
-	defer r.Close()
+	defer reader.Close()
+
 	for {
-		want := r.nextTxID()
-		e, err := r.Next()
+		want := reader.nextTxID()
+		edit, err := reader.Next()
 		switch {
 		case err == io.EOF:
-			return r.end, nil
+			return reader.end, nil
 		case err != nil:
-			return r.end, err
-		case want != 0 && e.TxID != want:
-			return r.end, r.errorf("gap in the edit log: found transaction %d instead of %d",
-				e.TxID, want)
-		case r.segment.First != 0 && !r.segment.InProgress && e.TxID > r.segment.Last:
-			return r.end, r.errorf("transaction %d is beyond the range in the file's name", e.TxID)
+			return reader.end, err
+		case want != 0 && edit.TxID != want:
+			return reader.end, reader.errorf("gap in the edit log: found transaction %d instead of %d",
+				edit.TxID, want)
+		case reader.segment.First != 0 && !reader.segment.InProgress && edit.TxID > reader.segment.Last:
+			return reader.end, reader.errorf("transaction %d is beyond the range in the file's name",
+				edit.TxID)
 		}
-		if err := visit(e); err != nil {
-			return r.end, r.errorf("transaction %d (%v): %w", e.TxID, e.Code, err)
+
+		if err := visit(edit); err != nil {
+			return reader.end, reader.errorf("transaction %d (%v): %w", edit.TxID, edit.Code, err)
 		}
 	}
 }

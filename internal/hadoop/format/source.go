@@ -44,6 +44,7 @@ func Inspect(fsys vfs.FS, nameDirs, journalDirs []string) (*Source, error) {
 	if len(nameDirs) == 0 {
 		return nil, errors.New("no Hadoop name directory was given")
 	}
+
 	s := &Source{fsys: fsys}
 	for _, dir := range nameDirs {
 		if err := s.addDir(dir); err != nil {
@@ -59,6 +60,7 @@ func Inspect(fsys vfs.FS, nameDirs, journalDirs []string) (*Source, error) {
 			return nil, err
 		}
 	}
+
 	steps := []func() error{s.chooseImage, s.chooseSegments, s.checkComplete, s.checkNoUpgrade}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -72,34 +74,36 @@ func (s *Source) warnf(format string, args ...any) {
 	s.Warnings = append(s.Warnings, fmt.Sprintf(format, args...))
 }
 
-func (s *Source) addDir(dir string) error {
-	d, err := openStorageDir(s.fsys, dir)
+func (s *Source) addDir(path string) error {
+	dir, err := openStorageDir(s.fsys, path)
 	if err != nil {
 		return err
 	}
+
 	mismatch := func(property string, got, want any) error {
-		return d.errorf(property, "%v differs from %v in %s; use only current directories of one "+
+		return dir.errorf(property, "%v differs from %v in %s; use only current directories of one "+
 			"namespace", got, want, s.dirs[0].path)
 	}
 	switch {
-	case len(s.dirs) == 0 && d.journalNode:
-		return d.errorf("storageType", "a JournalNode has no image; start with a name directory")
+	case len(s.dirs) == 0 && dir.journalNode:
+		return dir.errorf("storageType", "a JournalNode has no image; start with a name directory")
 	case len(s.dirs) == 0:
-		s.Cluster, s.Layout = d.cluster, d.layout
-	case slices.ContainsFunc(s.dirs, func(o *storageDir) bool { return o.current == d.current }):
+		s.Cluster, s.Layout = dir.cluster, dir.layout
+	case slices.ContainsFunc(s.dirs, func(other *storageDir) bool { return other.current == dir.current }):
 		return nil
-	case d.cluster.NamespaceID != s.Cluster.NamespaceID:
-		return mismatch("namespaceID", d.cluster.NamespaceID, s.Cluster.NamespaceID)
-	case d.cluster.ClusterID != s.Cluster.ClusterID:
-		return mismatch("clusterID", d.cluster.ClusterID, s.Cluster.ClusterID)
-	case d.journalNode:
+	case dir.cluster.NamespaceID != s.Cluster.NamespaceID:
+		return mismatch("namespaceID", dir.cluster.NamespaceID, s.Cluster.NamespaceID)
+	case dir.cluster.ClusterID != s.Cluster.ClusterID:
+		return mismatch("clusterID", dir.cluster.ClusterID, s.Cluster.ClusterID)
+	case dir.journalNode:
 		s.JournalNodes++
-	case d.cluster.PoolID != s.Cluster.PoolID:
-		return mismatch("blockpoolID", d.cluster.PoolID, s.Cluster.PoolID)
-	case d.cluster.CTime != s.Cluster.CTime:
-		return mismatch("cTime", d.cluster.CTime, s.Cluster.CTime)
+	case dir.cluster.PoolID != s.Cluster.PoolID:
+		return mismatch("blockpoolID", dir.cluster.PoolID, s.Cluster.PoolID)
+	case dir.cluster.CTime != s.Cluster.CTime:
+		return mismatch("cTime", dir.cluster.CTime, s.Cluster.CTime)
 	}
-	s.dirs = append(s.dirs, d)
+
+	s.dirs = append(s.dirs, dir)
 	return nil
 }
 
@@ -111,18 +115,18 @@ var (
 
 // findNewest returns the highest transaction ID in the file names that match, and those files.
 func (s *Source) findNewest(name *regexp.Regexp) (newest dfs.TxID, paths []string) {
-	for _, d := range s.dirs {
-		for _, file := range d.files {
-			m := name.FindStringSubmatch(file.Name)
-			if m == nil {
+	for _, dir := range s.dirs {
+		for _, file := range dir.files {
+			match := name.FindStringSubmatch(file.Name)
+			if match == nil {
 				continue
 			}
-			tx := parseTxID(m[1])
-			if tx > newest {
-				newest, paths = tx, nil
+			txID := parseTxID(match[1])
+			if txID > newest {
+				newest, paths = txID, nil
 			}
-			if tx == newest {
-				paths = append(paths, filepath.Join(d.current, file.Name))
+			if txID == newest {
+				paths = append(paths, filepath.Join(dir.current, file.Name))
 			}
 		}
 	}
@@ -138,6 +142,7 @@ func (s *Source) chooseImage() error {
 		return fmt.Errorf("%s has no fsimage; use a directory of dfs.namenode.name.dir",
 			s.dirs[0].current)
 	}
+
 	var errs []error
 	for _, path := range copies {
 		err := s.checkImage(path)
@@ -160,6 +165,7 @@ func (s *Source) checkImage(path string) error {
 	if err := img.VerifyDigest(s.fsys); err != nil {
 		return err
 	}
+
 	errorf := func(format string, args ...any) error {
 		return errorAt(path, SectionNameSystem, img.sections[SectionNameSystem].offset, format, args...)
 	}
@@ -187,16 +193,17 @@ func (img *Image) VerifyDigest(fsys vfs.FS) error {
 	if err != nil {
 		return err
 	}
-	m := digestLine.FindSubmatch(text)
-	if m == nil {
+	match := digestLine.FindSubmatch(text)
+	if match == nil {
 		return errorAt(path, "digest", 0, "not an MD5 digest and a file name; %s", advice)
 	}
+
 	hash := md5.New()
 	if _, err := io.Copy(hash, io.NewSectionReader(img.file, 0, img.Size)); err != nil {
 		return err
 	}
-	if got := hex.EncodeToString(hash.Sum(nil)); got != string(m[1]) {
-		err := errorAt(path, "digest", 0, "the image's MD5 digest is %s, not %s; %s", got, m[1], advice)
+	if got := hex.EncodeToString(hash.Sum(nil)); got != string(match[1]) {
+		err := errorAt(path, "digest", 0, "the image's MD5 digest is %s, not %s; %s", got, match[1], advice)
 		return errors.Join(err, img.Verify()) // decoding may locate the damage
 	}
 	return nil
@@ -204,8 +211,8 @@ func (img *Image) VerifyDigest(fsys vfs.FS) error {
 
 // checkComplete checks that the edits reach every transaction that a directory knows of.
 func (s *Source) checkComplete() error {
-	for _, d := range s.dirs {
-		required, path, err := d.readRequiredTxID()
+	for _, dir := range s.dirs {
+		required, path, err := dir.readRequiredTxID()
 		if err != nil {
 			return err
 		}
@@ -213,6 +220,7 @@ func (s *Source) checkComplete() error {
 			return errorAt(path, "txid", 0, "%w", s.newGapError(required))
 		}
 	}
+
 	if s.JournalNodes == 1 {
 		s.warnf("only one JournalNode was read; if the cluster has more, acknowledged edits may be " +
 			"missing")

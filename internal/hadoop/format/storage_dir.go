@@ -48,23 +48,26 @@ func unescapeProperty(value string) string {
 }
 
 func readVersion(fsys vfs.FS, current string) (*version, error) {
-	v := &version{path: filepath.Join(current, versionFile), offsets: map[string]int64{}}
-	text, err := vfs.ReadFile(fsys, v.path, maxSmallFile)
+	parsed := &version{path: filepath.Join(current, versionFile), offsets: map[string]int64{}}
+	text, err := vfs.ReadFile(fsys, parsed.path, maxSmallFile)
 	if err != nil {
 		return nil, err
 	}
+
 	values := map[string]string{}
 	var offset int64
 	for line := range strings.Lines(string(text)) {
 		key, value, _ := strings.Cut(line, "=")
 		key = strings.TrimSpace(key)
 		values[key] = unescapeProperty(strings.TrimSpace(value))
-		v.offsets[key] = offset
+		parsed.offsets[key] = offset
 		offset += int64(len(line))
 	}
+
+	// require keeps the error for the first invalid property in err.
 	require := func(key string, valid bool) {
 		if err == nil && !valid {
-			err = v.errorf(key, "%q is not valid for a Hadoop NameNode or JournalNode; check the "+
+			err = parsed.errorf(key, "%q is not valid for a Hadoop NameNode or JournalNode; check the "+
 				"path, or restore the file from another name directory", values[key])
 		}
 	}
@@ -73,17 +76,20 @@ func readVersion(fsys vfs.FS, current string) (*version, error) {
 		require(key, err == nil)
 		return n
 	}
-	v.journalNode = values["storageType"] == "JOURNAL_NODE"
-	require("storageType", v.journalNode || values["storageType"] == "NAME_NODE")
-	v.layout = int32(parseNumber("layoutVersion", 32))
-	require("layoutVersion", v.layout < 0) // Redoubt's own are positive
-	v.cluster = dfs.ClusterInfo{
-		ClusterID: values["clusterID"], PoolID: values["blockpoolID"],
-		NamespaceID: uint32(parseNumber("namespaceID", 32)), CTime: parseNumber("cTime", 64),
+
+	parsed.journalNode = values["storageType"] == "JOURNAL_NODE"
+	require("storageType", parsed.journalNode || values["storageType"] == "NAME_NODE")
+	parsed.layout = int32(parseNumber("layoutVersion", 32))
+	require("layoutVersion", parsed.layout < 0) // Redoubt's own are positive
+	parsed.cluster = dfs.ClusterInfo{
+		ClusterID:   values["clusterID"],
+		PoolID:      values["blockpoolID"],
+		NamespaceID: uint32(parseNumber("namespaceID", 32)),
+		CTime:       parseNumber("cTime", 64),
 	}
-	require("clusterID", v.cluster.ClusterID != "")
-	require("blockpoolID", v.journalNode || v.cluster.PoolID != "")
-	return v, err
+	require("clusterID", parsed.cluster.ClusterID != "")
+	require("blockpoolID", parsed.journalNode || parsed.cluster.PoolID != "")
+	return parsed, err
 }
 
 // IsNameDir reports whether dir is a name directory of any version of Hadoop.
@@ -108,33 +114,38 @@ func exists(fsys vfs.FS, elem ...string) bool {
 // openStorageDir opens a directory that is not in use or being upgraded. dir may also be its
 // subdirectory "current", or a copy of that.
 func openStorageDir(fsys vfs.FS, dir string) (*storageDir, error) {
-	d := &storageDir{fsys: fsys, root: filepath.Clean(dir), current: filepath.Join(dir, "current")}
-	if !exists(fsys, d.current) && exists(fsys, dir, versionFile) {
-		d.current = d.root
+	storage := &storageDir{fsys: fsys, root: filepath.Clean(dir), current: filepath.Join(dir, "current")}
+	if !exists(fsys, storage.current) && exists(fsys, dir, versionFile) {
+		storage.current = storage.root
 		if abs, err := filepath.Abs(dir); err == nil && filepath.Base(abs) == "current" {
-			d.root = filepath.Join(dir, "..")
+			storage.root = filepath.Join(dir, "..")
 		}
 	}
-	if err := d.checkNotInUse(); err != nil {
+
+	if err := storage.checkNotInUse(); err != nil {
 		return nil, err
 	}
-	if err := d.checkNoTransition(); err != nil {
+	if err := storage.checkNoTransition(); err != nil {
 		return nil, err
 	}
+
 	var err error
-	d.version, err = readVersion(fsys, d.current)
+	storage.version, err = readVersion(fsys, storage.current)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s is not a Hadoop name or journal directory: %w", dir, err)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	// A rolling upgrade leaves the old layout version in a JournalNode's VERSION.
-	if err := checkLayout(d.layout); err != nil && (!d.journalNode || d.layout < NewestLayout) {
-		return nil, d.errorf("layoutVersion", "%w", err)
+	err = checkLayout(storage.layout)
+	if err != nil && (!storage.journalNode || storage.layout < NewestLayout) {
+		return nil, storage.errorf("layoutVersion", "%w", err)
 	}
-	d.files, err = fsys.ReadDir(d.current)
-	return d, err
+
+	storage.files, err = fsys.ReadDir(storage.current)
+	return storage, err
 }
 
 // findJournal returns the subdirectory of dir that holds the cluster's journal, if dir is a
@@ -144,11 +155,12 @@ func findJournal(fsys vfs.FS, dir string, cluster dfs.ClusterInfo) (string, erro
 	if err != nil || exists(fsys, dir, "current") {
 		return dir, err
 	}
+
 	found := dir
-	for _, e := range entries {
-		journal := filepath.Join(dir, e.Name)
-		v, err := readVersion(fsys, filepath.Join(journal, "current"))
-		if err != nil || !v.journalNode || v.cluster.NamespaceID != cluster.NamespaceID {
+	for _, entry := range entries {
+		journal := filepath.Join(dir, entry.Name)
+		parsed, err := readVersion(fsys, filepath.Join(journal, "current"))
+		if err != nil || !parsed.journalNode || parsed.cluster.NamespaceID != cluster.NamespaceID {
 			continue
 		}
 		if found != dir {
@@ -170,6 +182,7 @@ func (d *storageDir) checkNotInUse() error {
 		return err
 	}
 	defer file.Close()
+
 	locked, err := isLocked(file)
 	if err != nil {
 		return fmt.Errorf("%s: cannot tell whether Hadoop is still running: %w; stop it and remove "+
@@ -178,6 +191,7 @@ func (d *storageDir) checkNotInUse() error {
 	if !locked {
 		return nil // left behind by a process that was killed
 	}
+
 	holder, _ := vfs.ReadFile(d.fsys, path, maxSmallFile) // PID@HOST; only for the message
 	return fmt.Errorf("%s is locked by %q: a Hadoop NameNode or JournalNode is still running on "+
 		"this directory; stop it first", path, holder)
@@ -185,13 +199,15 @@ func (d *storageDir) checkNotInUse() error {
 
 func (d *storageDir) checkNoTransition() error {
 	const restart = "start Hadoop once to recover the directory"
-	for _, t := range []struct{ dir, problem string }{
+	transitions := []struct{ dir, problem string }{
 		{"previous", `upgrade; run "hdfs dfsadmin -finalizeUpgrade" on Hadoop, or roll it back`},
 		{"previous.tmp", "upgrade; " + restart},
 		{"removed.tmp", "rollback of an upgrade; " + restart},
 		{"finalized.tmp", "finalization of an upgrade; " + restart},
 		{"lastcheckpoint.tmp", "checkpoint; " + restart},
-	} {
+	}
+
+	for _, t := range transitions {
 		if path := filepath.Join(d.root, t.dir); exists(d.fsys, path) {
 			return fmt.Errorf("%s: unfinished Hadoop %s", path, t.problem)
 		}
@@ -203,13 +219,16 @@ func (d *storageDir) checkUnchanged() error {
 	if err := d.checkNotInUse(); err != nil {
 		return err
 	}
+
 	files, err := d.fsys.ReadDir(d.current)
 	if err != nil {
 		return err
 	}
-	if !slices.EqualFunc(files, d.files, func(a, b vfs.Entry) bool {
+
+	isSameEntry := func(a, b vfs.Entry) bool {
 		return a.Name == b.Name && a.Size == b.Size && a.ModTime.Equal(b.ModTime)
-	}) {
+	}
+	if !slices.EqualFunc(files, d.files, isSameEntry) {
 		return fmt.Errorf("%s changed while it was read; stop Hadoop and try again", d.current)
 	}
 	return nil
@@ -221,6 +240,7 @@ func (d *storageDir) readNumber(path string) (uint64, error) {
 	if err != nil {
 		return 0, ignoreNotExist(err)
 	}
+
 	n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %.40q is not a number; restore the file, or leave out this "+
@@ -230,29 +250,31 @@ func (d *storageDir) readNumber(path string) (uint64, error) {
 }
 
 // readRequiredTxID returns a transaction that is known to be committed, and the file that says so.
-func (d *storageDir) readRequiredTxID() (tx dfs.TxID, path string, err error) {
+func (d *storageDir) readRequiredTxID() (txID dfs.TxID, path string, err error) {
 	if !d.journalNode {
 		path = filepath.Join(d.current, "seen_txid")
 		n, err := d.readNumber(path)
 		return dfs.TxID(n), path, err
 	}
+
 	path = filepath.Join(d.current, "committed-txid")
-	b, err := vfs.ReadFile(d.fsys, path, maxSmallFile)
-	if err != nil || len(b) != 8 { // the file is never synced, so it may be empty
+	data, err := vfs.ReadFile(d.fsys, path, maxSmallFile)
+	if err != nil || len(data) != 8 { // the file is never synced, so it may be empty
 		return 0, path, ignoreNotExist(err)
 	}
-	return dfs.TxID(max(int64(binary.BigEndian.Uint64(b)), 0)), path, nil
+	return dfs.TxID(max(int64(binary.BigEndian.Uint64(data)), 0)), path, nil
 }
 
 // readAcceptedEpoch returns the epoch in which a JournalNode accepted a recovery of the segment
 // that starts at first, or 0.
 func (d *storageDir) readAcceptedEpoch(first dfs.TxID) (uint64, error) {
 	path := filepath.Join(d.current, "paxos", strconv.FormatUint(uint64(first), 10))
-	b, err := vfs.ReadFile(d.fsys, path, maxSmallFile)
+	data, err := vfs.ReadFile(d.fsys, path, maxSmallFile)
 	if err != nil {
 		return 0, ignoreNotExist(err)
 	}
-	r := writableReader{rest: b}
+
+	r := writableReader{rest: data}
 	f := collectFields(r.readMessage())
 	if r.err != nil {
 		return 0, errorAt(path, "PersistedRecoveryPaxosData", 0, "%w", r.err)

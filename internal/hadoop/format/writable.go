@@ -22,6 +22,7 @@ func (r *writableReader) readBytes(n int64) []byte {
 	if r.err != nil {
 		return nil
 	}
+
 	b := r.rest[:n]
 	r.rest = r.rest[n:]
 	return b
@@ -57,27 +58,28 @@ func (r *writableReader) readText() string { return string(r.readBytes(r.readVLo
 // readString reads a string in which a character above U+FFFF is a pair of 3-byte surrogates, and
 // NUL is two bytes. It returns UTF-8. A lone surrogate becomes "?", as it does in Hadoop's image.
 func (r *writableReader) readString() string {
-	b := r.readBytes(int64(r.readShort()))
-	if utf8.Valid(b) {
-		return string(b)
+	encoded := r.readBytes(int64(r.readShort()))
+	if utf8.Valid(encoded) {
+		return string(encoded)
 	}
-	out := make([]byte, 0, len(b))
-	for len(b) > 0 {
-		c, n := utf8.DecodeRune(b)
-		if high := decodeSurrogate(b); high != 0 {
-			c, n = utf16.DecodeRune(high, decodeSurrogate(b[3:])), 6
-			if c == utf8.RuneError {
-				c, n = '?', 3
+
+	decoded := make([]byte, 0, len(encoded))
+	for len(encoded) > 0 {
+		char, size := utf8.DecodeRune(encoded)
+		if high := decodeSurrogate(encoded); high != 0 {
+			char, size = utf16.DecodeRune(high, decodeSurrogate(encoded[3:])), 6
+			if char == utf8.RuneError {
+				char, size = '?', 3
 			}
-		} else if bytes.HasPrefix(b, []byte{0xc0, 0x80}) {
-			c, n = 0, 2
-		} else if c == utf8.RuneError && n == 1 {
+		} else if bytes.HasPrefix(encoded, []byte{0xc0, 0x80}) {
+			char, size = 0, 2
+		} else if char == utf8.RuneError && size == 1 {
 			r.failf("a string is not valid UTF-8")
 		}
-		out = utf8.AppendRune(out, c)
-		b = b[n:]
+		decoded = utf8.AppendRune(decoded, char)
+		encoded = encoded[size:]
 	}
-	return string(out)
+	return string(decoded)
 }
 
 // decodeSurrogate returns the UTF-16 surrogate that b starts with, or 0.
@@ -103,6 +105,7 @@ func (r *writableReader) repeat(n int64) iter.Seq[int64] {
 	if n < 0 || n > int64(len(r.rest)) {
 		r.failf("a list of %d elements exceeds the record", n)
 	}
+
 	return func(yield func(int64) bool) {
 		for i := range n {
 			if r.err != nil || !yield(i) {
