@@ -2,9 +2,10 @@ package importer
 
 import "redoubt/dfs"
 
-// When a directory gets a child, Hadoop advances its modification time without saving the old one.
-// The new time thus shows in the directory's snapshots too, back to the last other change, which did
-// save the attributes. Replay reproduces that, so that the import changes nothing that clients see.
+// When a directory gets a child, Hadoop advances the directory's modification time without saving
+// the old one. The new time thus shows in the directory's snapshots too, back to the last other
+// change, which did save the attributes. Replay reproduces that, so that the import changes nothing
+// that clients see.
 
 // saveDirAttrs records that Hadoop has saved an inode's attributes for all existing snapshots.
 func (c *converter) saveDirAttrs(id uint64) {
@@ -13,7 +14,8 @@ func (c *converter) saveDirAttrs(id uint64) {
 	}
 }
 
-// advanceDirTime must precede an edit that advances a directory's modification time in the usual way.
+// advanceDirTime must precede an edit that advances a directory's modification time in the usual
+// way.
 func (c *converter) advanceDirTime(dir uint64, time int64) {
 	if c.b.LastSnapshot() > 0 && time > c.b.Attrs(dir).ModTime {
 		c.saveDirAttrs(dir)

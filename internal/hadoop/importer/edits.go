@@ -42,6 +42,7 @@ func (c *converter) replayEdit(e *format.Edit) error {
 	if e.Time > 0 && e.Code != format.OpTimes {
 		c.now = inode.ClampTimestamp(e.Time)
 	}
+
 	switch e.Code {
 	case format.OpStartSegment, format.OpEndSegment, format.OpModifyCachePool,
 		format.OpRollingUpgradeStart, format.OpRollingUpgradeFinalize:
@@ -80,16 +81,17 @@ func (c *converter) replayEdit(e *format.Edit) error {
 }
 
 // replayAddECPolicy adds a policy under the next free ID, unless it exists.
-func (c *converter) replayAddECPolicy(p format.ECPolicy) {
-	name := dfs.ECPolicyName(p.Codec, p.Data, p.Parity, p.CellSize)
+func (c *converter) replayAddECPolicy(policy format.ECPolicy) {
+	name := dfs.ECPolicyName(policy.Codec, policy.Data, policy.Parity, policy.CellSize)
 	if c.ecPolicies[name] != 0 || c.b.State().ECPolicies().ByName([]byte(name)) != nil {
 		return
 	}
-	p.ID, p.State = dfs.FirstUserECPolicy, dfs.ECDisabled
+
+	policy.ID, policy.State = dfs.FirstUserECPolicy, dfs.ECDisabled
 	for _, id := range c.ecPolicies {
-		p.ID = max(p.ID, id+1)
+		policy.ID = max(policy.ID, id+1)
 	}
-	c.addECPolicy(p)
+	c.addECPolicy(policy)
 }
 
 func (c *converter) setECPolicyState(name string, state dfs.ECState) error {
@@ -118,10 +120,12 @@ func (c *converter) expandReservedPath(name string) string {
 	if rest, ok := strings.CutPrefix(name, "/.reserved/raw"); ok {
 		name = rest
 	}
+
 	rest, ok := strings.CutPrefix(name, "/.reserved/.inodes/")
 	if !ok {
 		return name
 	}
+
 	number, below, _ := strings.Cut(rest, "/")
 	id, _ := strconv.ParseUint(number, 10, 64) // no inode has the ID 0
 	if dir, live := c.b.State().Path(dfs.InodeID(id)); live {
@@ -147,35 +151,53 @@ func (c *converter) replayCreate(e *format.Edit) error {
 	if err != nil {
 		return err
 	}
+
 	id := uint64(e.Inode)
 	in := format.Inode{
-		Type: format.File, Owner: e.Owner, Group: e.Group, Mode: e.Mode, XAttrs: e.XAttrs,
-		ModTime: e.Time, AccessTime: e.AccessTime, NameQuota: -1, SpaceQuota: -1,
-		Replication: e.Replication, BlockSize: e.BlockSize, StoragePolicy: e.StoragePolicy,
-		Striped: e.ECPolicyID != 0, ECPolicy: e.ECPolicyID,
+		Type:          format.File,
+		Owner:         e.Owner,
+		Group:         e.Group,
+		Mode:          e.Mode,
+		XAttrs:        e.XAttrs,
+		ModTime:       e.Time,
+		AccessTime:    e.AccessTime,
+		NameQuota:     -1,
+		SpaceQuota:    -1,
+		Replication:   e.Replication,
+		BlockSize:     e.BlockSize,
+		StoragePolicy: e.StoragePolicy,
+		Striped:       e.ECPolicyID != 0,
+		ECPolicy:      e.ECPolicyID,
 	}
 	switch e.Code {
 	case format.OpMkdir:
 		in.Type, in.AccessTime = format.Directory, 0
 	case format.OpSymlink:
+		// An empty file stands in for the link until collectLosses removes it.
 		c.symlinks[id] = e.Dst
 	}
-	var a namespace.Attrs
-	if err := cmp.Or(c.convertAttrs(&a, id, &in), setACL(&a, e.ACL)); err != nil {
+
+	var attrs namespace.Attrs
+	if err := cmp.Or(c.convertAttrs(&attrs, id, &in), setACL(&attrs, e.ACL)); err != nil {
 		return err
 	}
-	if old := c.b.Child(dir, name); e.Overwrite && c.b.Type(old) == dfs.TypeFile {
-		c.advanceDirTime(dir, a.ModTime)
-		if err := c.b.Delete(old, a.ModTime); err != nil {
+
+	old := c.b.Child(dir, name)
+	if e.Overwrite && c.b.Type(old) == dfs.TypeFile {
+		c.advanceDirTime(dir, attrs.ModTime)
+		if err := c.b.Delete(old, attrs.ModTime); err != nil {
 			return err
 		}
 	}
-	c.adoptChildTime(dir, a.ModTime)
+
+	c.adoptChildTime(dir, attrs.ModTime)
 	if e.Code != format.OpAdd {
-		return c.b.Create(dir, name, id, &a, nil)
+		return c.b.Create(dir, name, id, &attrs, nil)
 	}
-	w := namespace.Writer{Holder: e.ClientName, Machine: e.ClientMachine}
-	if err := c.b.Create(dir, name, id, &a, &w); err != nil {
+
+	// OpAdd leaves the file open for its writer.
+	writer := namespace.Writer{Holder: e.ClientName, Machine: e.ClientMachine}
+	if err := c.b.Create(dir, name, id, &attrs, &writer); err != nil {
 		return err
 	}
 	c.rememberCall(e, op.KindCreate, &op.CreateResult{Status: dfs.FileStatus{ID: e.Inode}})
@@ -183,20 +205,21 @@ func (c *converter) replayCreate(e *format.Edit) error {
 }
 
 // setACL sets a complete ACL, including the entries of the mode. An empty one removes the ACL.
-func setACL(a *namespace.Attrs, acl []dfs.ACLEntry) error {
+func setACL(attrs *namespace.Attrs, acl []dfs.ACLEntry) error {
 	if len(acl) == 0 {
-		for _, e := range a.ACL {
-			if e.Scope == dfs.ACLAccess && e.Type == dfs.ACLGroup && e.Name == "" {
-				a.Mode = a.Mode&^0o070 | dfs.Mode(e.Perm)<<3 // these bits were the mask
+		for _, entry := range attrs.ACL {
+			if entry.Scope == dfs.ACLAccess && entry.Type == dfs.ACLGroup && entry.Name == "" {
+				attrs.Mode = attrs.Mode&^0o070 | dfs.Mode(entry.Perm)<<3 // these bits were the mask
 			}
 		}
-		a.ACL = nil
+		attrs.ACL = nil
 		return nil
 	}
+
 	if access, _ := protocol.SplitACLByScope(acl); len(access) < 3 {
 		return errors.New("the ACL lacks the entry for the owner, the group or others")
 	}
-	a.Mode, a.ACL = permission.SplitModeFromACL(a.Mode, acl)
+	attrs.Mode, attrs.ACL = permission.SplitModeFromACL(attrs.Mode, acl)
 	return nil
 }
 
@@ -217,8 +240,9 @@ func (c *converter) replayInodeEdit(e *format.Edit) error {
 	if action, ok := snapshotActions[e.Code]; ok {
 		return c.replaySnapshotEdit(e, id, action)
 	}
+
 	time := inode.ClampTimestamp(e.Time)
-	w := namespace.Writer{Holder: e.ClientName, Machine: e.ClientMachine}
+	writer := namespace.Writer{Holder: e.ClientName, Machine: e.ClientMachine}
 	switch e.Code {
 	case format.OpDelete:
 		c.rememberCall(e, op.KindDelete, true)
@@ -229,10 +253,12 @@ func (c *converter) replayInodeEdit(e *format.Edit) error {
 	case format.OpConcat:
 		sources := make([]uint64, len(e.Sources))
 		for i, source := range e.Sources {
-			if sources[i], err = c.resolve(source); err != nil {
+			sources[i], err = c.resolve(source)
+			if err != nil {
 				return err
 			}
 		}
+
 		c.rememberCall(e, op.KindConcat, &op.BlockChange{File: dfs.InodeID(id)})
 		c.advanceParentTime(id, time)
 		return c.b.Concat(id, sources, time)
@@ -240,7 +266,7 @@ func (c *converter) replayInodeEdit(e *format.Edit) error {
 		if c.path.Last().UnderConstruction {
 			return nil // as in Hadoop
 		}
-		result, err := c.b.Append(id, w, e.NewBlock)
+		result, err := c.b.Append(id, writer, e.NewBlock)
 		if err == nil {
 			c.rememberCall(e, op.KindAppend, result)
 		}
@@ -248,7 +274,8 @@ func (c *converter) replayInodeEdit(e *format.Edit) error {
 	case format.OpAddBlock:
 		return c.b.AddBlock(id, blockFromEnd(e, 2), blockFromEnd(e, 1))
 	case format.OpUpdateBlocks:
-		c.rememberCall(e, op.KindUpdateBlocks, &op.BlockChange{File: dfs.InodeID(id), Block: blockFromEnd(e, 1)})
+		change := &op.BlockChange{File: dfs.InodeID(id), Block: blockFromEnd(e, 1)}
+		c.rememberCall(e, op.KindUpdateBlocks, change)
 		return c.b.SetBlocks(id, e.Blocks)
 	case format.OpClose:
 		if err := c.b.SetBlocks(id, e.Blocks); err != nil {
@@ -257,28 +284,31 @@ func (c *converter) replayInodeEdit(e *format.Edit) error {
 		return c.b.Close(id, time)
 	case format.OpTruncate:
 		c.warnOfTruncatedSnapshot(e, id)
-		return c.b.Truncate(id, e.Length, blockFromEnd(e, 1), w, time)
+		return c.b.Truncate(id, e.Length, blockFromEnd(e, 1), writer, time)
 	case format.OpReassignLease:
 		return c.b.ReassignLease(id, e.NewName)
 	}
-	a := c.b.Attrs(id)
-	if removesNothing(e, &a) {
+
+	// The remaining operations change only the inode's attributes.
+	attrs := c.b.Attrs(id)
+	if removesNothing(e, &attrs) {
 		return nil
 	}
-	if err := c.changeAttrs(e, id, &a); err != nil {
+	if err := c.changeAttrs(e, id, &attrs); err != nil {
 		return err
 	}
+
 	c.saveDirAttrs(id)
-	c.b.SetAttrs(id, &a)
+	c.b.SetAttrs(id, &attrs)
 	return nil
 }
 
 // warnOfTruncatedSnapshot warns if an edit shortens a block of a snapshot instead of copying it.
 // Hadoop does that to some files that were renamed after the snapshot.
 func (c *converter) warnOfTruncatedSnapshot(e *format.Edit, id uint64) {
-	s := c.b.State()
-	b, inPlace := s.Block(blockFromEnd(e, 1).ID)
-	if inPlace && b.File == dfs.InodeID(id) && s.TruncateSplitsSnapshotBlock(b.File, e.Length) {
+	state := c.b.State()
+	block, inPlace := state.Block(blockFromEnd(e, 1).ID)
+	if inPlace && block.File == dfs.InodeID(id) && state.TruncateSplitsSnapshotBlock(block.File, e.Length) {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("Hadoop truncated %s (inode %d) without keeping "+
 			"a copy for its snapshots: the file may be damaged in them", e.Path, id))
 	}
@@ -286,11 +316,11 @@ func (c *converter) warnOfTruncatedSnapshot(e *format.Edit, id uint64) {
 
 // removesNothing reports whether an edit removes an ACL or a directory's storage policy that is not
 // set. Hadoop logs such an edit, but saves no attributes for snapshots.
-func removesNothing(e *format.Edit, a *namespace.Attrs) bool {
+func removesNothing(e *format.Edit, attrs *namespace.Attrs) bool {
 	if e.Code == format.OpSetStoragePolicy {
-		return a.Type == dfs.TypeDirectory && a.Policy == 0 && e.StoragePolicy == 0
+		return attrs.Type == dfs.TypeDirectory && attrs.Policy == 0 && e.StoragePolicy == 0
 	}
-	return e.Code == format.OpSetACL && len(a.ACL) == 0 && len(e.ACL) == 0
+	return e.Code == format.OpSetACL && len(attrs.ACL) == 0 && len(e.ACL) == 0
 }
 
 // blockFromEnd returns an edit's nth block from the end, counting from 1, or the zero Block.
@@ -303,13 +333,15 @@ func blockFromEnd(e *format.Edit, n int) dfs.Block {
 
 func (c *converter) replayRename(e *format.Edit, id uint64, time int64) error {
 	c.rememberCall(e, op.KindRename, true)
+
 	dir, name, err := c.resolveParent(e.Dst)
 	if err != nil {
 		return err
 	}
 	if e.Code == format.OpRenameOld {
 		// The old rename moves the source into a destination that is a directory.
-		if dst, err := c.resolve(e.Dst); err == nil && dst != id && c.b.Type(dst) == dfs.TypeDirectory {
+		dst, err := c.resolve(e.Dst)
+		if err == nil && dst != id && c.b.Type(dst) == dfs.TypeDirectory {
 			dir = dst
 			_, name = c.b.Location(id)
 		}
@@ -317,6 +349,7 @@ func (c *converter) replayRename(e *format.Edit, id uint64, time int64) error {
 	if c.b.Child(dir, name) == id {
 		return nil
 	}
+
 	c.saveDirAttrs(id)
 	c.adoptChildTime(dir, c.b.Attrs(id).ModTime)
 	c.advanceParentTime(id, time)
@@ -325,21 +358,29 @@ func (c *converter) replayRename(e *format.Edit, id uint64, time int64) error {
 }
 
 func (c *converter) replaySnapshotEdit(e *format.Edit, dir uint64, action uint8) error {
-	o := &op.DirSnapshot{Head: op.Head{Time: inode.ClampTimestamp(e.Time)}, Action: action,
-		Dir: dfs.InodeID(dir), Name: e.Name, NewName: e.NewName, Flags: op.SnapshotNested}
+	snapshotOp := &op.DirSnapshot{
+		Head:    op.Head{Time: inode.ClampTimestamp(e.Time)},
+		Action:  action,
+		Dir:     dfs.InodeID(dir),
+		Name:    e.Name,
+		NewName: e.NewName,
+		Flags:   op.SnapshotNested,
+	}
 	if action == op.SnapshotCreate {
-		o.Time = c.now // before Hadoop 3.3, the edit has no time of its own
+		snapshotOp.Time = c.now // before Hadoop 3.3, the edit has no time of its own
 	}
 	if c.opt.CaptureOpenFiles {
-		o.Flags |= op.SnapshotCaptureOpenFiles
+		snapshotOp.Flags |= op.SnapshotCaptureOpenFiles
 	}
-	result, err := c.b.ApplySnapshotOp(o)
+
+	result, err := c.b.ApplySnapshotOp(snapshotOp)
 	if err == nil {
 		if action == op.SnapshotCreate {
 			c.saveDirAttrs(dir)
 		}
 		c.rememberCall(e, op.KindDirSnapshot, result)
 	}
+
 	// With dfs.namenode.snapshot.deletion.ordered, a deletion only renames the snapshot to NAME#ID,
 	// and Hadoop deletes that later. Here, the first edit has already deleted it.
 	if action == op.SnapshotDelete && dfs.Is(err, dfs.Snapshot) && strings.Contains(e.Name, "#") {
@@ -349,41 +390,43 @@ func (c *converter) replaySnapshotEdit(e *format.Edit, dir uint64, action uint8)
 }
 
 // changeAttrs applies an edit to the attributes of an inode.
-func (c *converter) changeAttrs(e *format.Edit, id uint64, a *namespace.Attrs) error {
+func (c *converter) changeAttrs(e *format.Edit, id uint64, attrs *namespace.Attrs) error {
 	switch e.Code {
 	case format.OpSetReplication:
-		if old := inode.Redundancy(a.Layout); a.Type == dfs.TypeFile && (old|e.Replication)&inode.Striped == 0 {
-			a.Layout = a.Layout&^0xffff | uint64(e.Replication)
+		old := inode.Redundancy(attrs.Layout)
+		isStriped := (old|e.Replication)&inode.Striped != 0
+		if attrs.Type == dfs.TypeFile && !isStriped {
+			attrs.Layout = attrs.Layout&^0xffff | uint64(e.Replication)
 		}
 	case format.OpSetPermissions:
-		a.Mode = e.Mode & dfs.ModeMask
+		attrs.Mode = e.Mode & dfs.ModeMask
 	case format.OpSetOwner:
-		a.Owner, a.Group = cmp.Or(e.Owner, a.Owner), cmp.Or(e.Group, a.Group)
+		attrs.Owner, attrs.Group = cmp.Or(e.Owner, attrs.Owner), cmp.Or(e.Group, attrs.Group)
 	case format.OpTimes:
 		const layoutHadoop33 = -66 // from which on all negative times mean no change
 		isSet := func(t int64) bool { return t >= 0 || t != -1 && c.Source.Layout > layoutHadoop33 }
 		if isSet(e.Time) {
-			a.ModTime = c.convertTime(id, e.Time)
+			attrs.ModTime = c.convertTime(id, e.Time)
 		}
 		if isSet(e.AccessTime) {
-			a.AccessTime = c.convertTime(id, e.AccessTime)
+			attrs.AccessTime = c.convertTime(id, e.AccessTime)
 		}
 	case format.OpSetQuota:
-		a.Quotas.Names, a.Quotas.Space = convertQuota(e.NameQuota), convertQuota(e.SpaceQuota)
+		attrs.Quotas.Names, attrs.Quotas.Space = convertQuota(e.NameQuota), convertQuota(e.SpaceQuota)
 	case format.OpSetTypeQuota:
-		setTypeQuota(a, e.StorageType, e.SpaceQuota)
+		setTypeQuota(attrs, e.StorageType, e.SpaceQuota)
 	case format.OpSetStoragePolicy:
-		return c.setStoragePolicy(a, id, e.StoragePolicy)
+		return c.setStoragePolicy(attrs, id, e.StoragePolicy)
 	case format.OpSetACL:
-		return setACL(a, e.ACL)
+		return setACL(attrs, e.ACL)
 	case format.OpSetXAttr, format.OpRemoveXAttr:
-		a.XAttrs = slices.Clone(a.XAttrs)
-		for _, x := range e.XAttrs {
-			a.XAttrs = slices.DeleteFunc(a.XAttrs, func(old dfs.XAttr) bool {
-				return old.Space == x.Space && old.Name == x.Name
+		attrs.XAttrs = slices.Clone(attrs.XAttrs)
+		for _, xattr := range e.XAttrs {
+			attrs.XAttrs = slices.DeleteFunc(attrs.XAttrs, func(old dfs.XAttr) bool {
+				return old.Space == xattr.Space && old.Name == xattr.Name
 			})
 			if e.Code == format.OpSetXAttr {
-				a.XAttrs = append(a.XAttrs, x)
+				attrs.XAttrs = append(attrs.XAttrs, xattr)
 			}
 		}
 		c.rememberCall(e, op.KindSetXAttr, nil)

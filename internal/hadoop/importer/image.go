@@ -23,6 +23,7 @@ func (c *converter) loadImage() error {
 		return err
 	}
 	defer img.Close()
+
 	if err := c.loadCounters(img); err != nil {
 		return img.LocateError(format.SectionNameSystem, err)
 	}
@@ -32,6 +33,7 @@ func (c *converter) loadImage() error {
 	if err := c.loadInodes(img); err != nil {
 		return err
 	}
+
 	var refs references
 	err = img.ReadReferences(func(r *format.Reference) error {
 		refs = append(refs, reference{uint64(r.Inode), string(r.Name)})
@@ -40,6 +42,7 @@ func (c *converter) loadImage() error {
 	if err != nil {
 		return err
 	}
+
 	if err := c.loadDirectories(img, refs); err != nil {
 		return err
 	}
@@ -53,6 +56,7 @@ func (c *converter) loadCounters(img *format.Image) error {
 			"generation stamps (now at %d) exceed Redoubt's 40 bits: copy its files with distcp",
 			img.GenStamp)
 	}
+
 	if err := c.b.ReserveIDs(0, img.LastStripedBlockID, 0); err != nil {
 		return err
 	}
@@ -65,25 +69,27 @@ func (c *converter) loadClusterState(img *format.Image) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range policies {
+	for _, policy := range policies {
 		// The default policy is saved as disabled, and enabled by the configuration.
-		if dfs.SystemECPolicy(p.ID) == nil || p.State == dfs.ECEnabled {
-			c.addECPolicy(p)
+		if dfs.SystemECPolicy(policy.ID) == nil || policy.State == dfs.ECEnabled {
+			c.addECPolicy(policy)
 		}
 	}
+
 	secrets, err := img.ReadSecrets()
 	if err != nil {
 		return err
 	}
-	for _, k := range secrets.Keys {
-		c.b.SetClusterSetting(tokens.RetiredKeySetting(k.ID, k.Expiry, k.Secret))
+	for _, key := range secrets.Keys {
+		c.b.SetClusterSetting(tokens.RetiredKeySetting(key.ID, key.Expiry, key.Secret))
 	}
-	for _, t := range secrets.Tokens {
-		c.b.SetClusterSetting(tokens.TokenSetting(&t.Delegation, t.Expiry))
+	for _, token := range secrets.Tokens {
+		c.b.SetClusterSetting(tokens.TokenSetting(&token.Delegation, token.Expiry))
 	}
+
 	caches, err := img.ReadCaches()
-	for _, p := range caches.Pools {
-		c.pools[p.Name] = true
+	for _, pool := range caches.Pools {
+		c.pools[pool.Name] = true
 	}
 	for _, d := range caches.Directives {
 		c.putDirective(d)
@@ -91,75 +97,98 @@ func (c *converter) loadClusterState(img *format.Image) error {
 	return err
 }
 
-func (c *converter) addECPolicy(p format.ECPolicy) {
-	name := dfs.ECPolicyName(p.Codec, p.Data, p.Parity, p.CellSize)
-	if p.ID >= dfs.FirstUserECPolicy {
-		c.ecPolicies[name] = p.ID
+func (c *converter) addECPolicy(policy format.ECPolicy) {
+	name := dfs.ECPolicyName(policy.Codec, policy.Data, policy.Parity, policy.CellSize)
+	if policy.ID >= dfs.FirstUserECPolicy {
+		c.ecPolicies[name] = policy.ID
 	}
-	err := c.b.PutECPolicy(op.ECPolicyRecord{ID: p.ID, State: p.State, Codec: p.Codec,
-		Data: int64(p.Data), Parity: int64(p.Parity), CellSize: int64(p.CellSize)})
+
+	err := c.b.PutECPolicy(op.ECPolicyRecord{
+		ID:       policy.ID,
+		State:    policy.State,
+		Codec:    policy.Codec,
+		Data:     int64(policy.Data),
+		Parity:   int64(policy.Parity),
+		CellSize: int64(policy.CellSize),
+	})
 	if err != nil {
 		c.addLoss("erasure coding policy", "%s (%v)", name, err)
 	}
-	for _, o := range p.Options {
-		c.addLoss("erasure codec option", "%s=%s of %s", o.Key, o.Value, name)
+
+	for _, option := range policy.Options {
+		c.addLoss("erasure codec option", "%s=%s of %s", option.Key, option.Value, name)
 	}
 }
 
 // putDirective adds a cache directive, or changes the fields that are set.
 func (c *converter) putDirective(change format.CacheDirective) {
-	d := c.directives[change.ID]
+	updated := c.directives[change.ID]
 	if change.Path != nil {
-		d.path = *change.Path
+		updated.path = *change.Path
 	}
 	if change.Pool != nil {
-		d.pool = *change.Pool
+		updated.pool = *change.Pool
 	}
-	c.directives[change.ID] = d
+	c.directives[change.ID] = updated
 }
 
-// convertAttrs fills a with the attributes of in, with which it shares memory.
-func (c *converter) convertAttrs(a *namespace.Attrs, id uint64, in *format.Inode) error {
-	*a = namespace.Attrs{
-		Metadata: inode.Metadata{Mode: in.Mode & dfs.ModeMask, Owner: in.Owner, Group: in.Group,
-			ModTime: c.convertTime(id, in.ModTime), AccessTime: c.convertTime(id, in.AccessTime)},
-		Type: dfs.TypeFile, ACL: in.ACL, XAttrs: in.XAttrs, Quotas: namespace.NoQuotas,
+// convertAttrs fills attrs with the attributes of in. Afterwards, the two share memory.
+func (c *converter) convertAttrs(attrs *namespace.Attrs, id uint64, in *format.Inode) error {
+	*attrs = namespace.Attrs{
+		Metadata: inode.Metadata{
+			Mode:       in.Mode & dfs.ModeMask,
+			Owner:      in.Owner,
+			Group:      in.Group,
+			ModTime:    c.convertTime(id, in.ModTime),
+			AccessTime: c.convertTime(id, in.AccessTime),
+		},
+		Type:   dfs.TypeFile,
+		ACL:    in.ACL,
+		XAttrs: in.XAttrs,
+		Quotas: namespace.NoQuotas,
 	}
+
 	if in.Type != format.Directory {
 		if in.BlockSize < 0 || in.BlockSize > inode.MaxBlockSize || in.Replication >= inode.Striped {
 			return fmt.Errorf("block size %d or replication %d is out of range", in.BlockSize, in.Replication)
 		}
+
 		redundancy := in.Replication
 		if in.Striped {
 			redundancy = inode.Striped | inode.Redundancy(in.ECPolicy)
 		}
-		a.Layout = uint64(in.BlockSize)<<16 | uint64(redundancy)
-		return c.setStoragePolicy(a, id, in.StoragePolicy)
+		attrs.Layout = uint64(in.BlockSize)<<16 | uint64(redundancy)
+		return c.setStoragePolicy(attrs, id, in.StoragePolicy)
 	}
-	a.Type = dfs.TypeDirectory
-	a.Quotas.Names, a.Quotas.Space = convertQuota(in.NameQuota), convertQuota(in.SpaceQuota)
-	for _, q := range in.TypeQuotas {
-		setTypeQuota(a, q.Type, q.Limit)
+
+	attrs.Type = dfs.TypeDirectory
+	attrs.Quotas.Names, attrs.Quotas.Space = convertQuota(in.NameQuota), convertQuota(in.SpaceQuota)
+	for _, quota := range in.TypeQuotas {
+		setTypeQuota(attrs, quota.Type, quota.Limit)
 	}
-	for i, x := range in.XAttrs {
-		if x.Space == dfs.XAttrSystem && x.Name == format.StoragePolicyXAttr && len(x.Value) == 1 {
-			a.XAttrs = slices.Concat(in.XAttrs[:i], in.XAttrs[i+1:])
-			return c.setStoragePolicy(a, id, x.Value[0])
+
+	// Hadoop keeps a directory's storage policy in an extended attribute, and Redoubt in a field.
+	for i, xattr := range in.XAttrs {
+		isPolicy := xattr.Space == dfs.XAttrSystem && xattr.Name == format.StoragePolicyXAttr
+		if isPolicy && len(xattr.Value) == 1 {
+			attrs.XAttrs = slices.Concat(in.XAttrs[:i], in.XAttrs[i+1:])
+			return c.setStoragePolicy(attrs, id, xattr.Value[0])
 		}
 	}
 	return nil
 }
 
-func (c *converter) setStoragePolicy(a *namespace.Attrs, id uint64, policy uint8) error {
+func (c *converter) setStoragePolicy(attrs *namespace.Attrs, id uint64, policy uint8) error {
 	const maxHadoopPolicy = 15 // Redoubt's own policies follow
 	isPolicy := func(p dfs.Policy) bool { return p.ID == policy }
-	if policy > maxHadoopPolicy || policy != 0 && !slices.ContainsFunc(dfs.Policies, isPolicy) {
+	if policy > maxHadoopPolicy || (policy != 0 && !slices.ContainsFunc(dfs.Policies, isPolicy)) {
 		return fmt.Errorf("unknown storage policy %d", policy)
 	}
+
 	if policy == policyProvided {
 		c.provided[id] = true
 	}
-	a.Policy = policy
+	attrs.Policy = policy
 	return nil
 }
 
@@ -179,9 +208,9 @@ func convertQuota(limit int64) int64 {
 }
 
 // setTypeQuota sets a limit, unless it is for RAM_DISK, which has no quotas in Hadoop either.
-func setTypeQuota(a *namespace.Attrs, t dfs.StorageType, limit int64) {
-	if i := inode.StorageTypeQuotaIndex(t); i >= 0 {
-		a.Quotas.Types[i] = convertQuota(limit)
+func setTypeQuota(attrs *namespace.Attrs, storageType dfs.StorageType, limit int64) {
+	if i := inode.StorageTypeQuotaIndex(storageType); i >= 0 {
+		attrs.Quotas.Types[i] = convertQuota(limit)
 	}
 }
 
@@ -199,6 +228,7 @@ func (refs references) forEach(ids []dfs.InodeID, indexes []uint32, fn func(refe
 	for _, id := range ids {
 		fn(reference{inode: uint64(id)})
 	}
+
 	for _, i := range indexes {
 		if int64(i) >= int64(len(refs)) {
 			return fmt.Errorf("reference %d does not exist", i)
@@ -210,20 +240,24 @@ func (refs references) forEach(ids []dfs.InodeID, indexes []uint32, fn func(refe
 
 func (c *converter) loadDirectories(img *format.Image, refs references) error {
 	count := c.startStep("linking directories", img.NumInodes)
-	var ids []uint64
-	err := img.ReadDirEntries(func(e *format.DirEntry) error {
-		ids = ids[:0]
-		err := refs.forEach(e.Children, e.RefChildren, func(r reference) { ids = append(ids, r.inode) })
+	var children []uint64
+	err := img.ReadDirEntries(func(entry *format.DirEntry) error {
+		children = children[:0]
+		err := refs.forEach(entry.Children, entry.RefChildren, func(r reference) {
+			children = append(children, r.inode)
+		})
 		if err != nil {
 			return err
 		}
-		if err := c.b.AddChildren(uint64(e.Parent), ids); err != nil {
+
+		if err := c.b.AddChildren(uint64(entry.Parent), children); err != nil {
 			return err
 		}
-		return count(len(ids))
+		return count(len(children))
 	})
 	if err != nil {
 		return err
 	}
+
 	return img.LocateError(format.SectionDirEntries, c.b.FinishTree())
 }

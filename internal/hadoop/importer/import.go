@@ -79,22 +79,30 @@ type directive struct{ path, pool string }
 
 func newConverter(ctx context.Context, opt Options, src *format.Source) *converter {
 	return &converter{
-		Result: Result{Source: src, Warnings: slices.Clone(src.Warnings)},
-		ctx:    ctx, opt: opt, b: namespace.NewBuilder(),
-		symlinks: map[uint64]string{}, pools: map[string]bool{}, directives: map[int64]directive{},
-		clamped: map[uint64]bool{}, provided: map[uint64]bool{}, ecPolicies: map[string]uint8{},
+		Result:     Result{Source: src, Warnings: slices.Clone(src.Warnings)},
+		ctx:        ctx,
+		opt:        opt,
+		b:          namespace.NewBuilder(),
+		symlinks:   map[uint64]string{},
+		pools:      map[string]bool{},
+		directives: map[int64]directive{},
+		clamped:    map[uint64]bool{},
+		provided:   map[uint64]bool{},
+		ecPolicies: map[string]uint8{},
 		savedUntil: map[uint64]uint64{},
 	}
 }
 
-// Convert reads Hadoop's directories and returns their state, with a rolling upgrade in progress. It
-// writes nothing.
+// Convert reads Hadoop's directories and returns their state, with a rolling upgrade in progress.
+// It writes nothing.
 func Convert(ctx context.Context, opt Options) (*Result, error) {
 	src, err := format.Inspect(opt.FS, opt.NameDirs, opt.JournalDirs)
 	if err != nil {
 		return nil, err
 	}
 	c := newConverter(ctx, opt, src)
+
+	// The edits are read twice. The first pass reserves their inode IDs before the image is loaded.
 	if err := c.readEdits("checking edits", c.reserveInodeID); err != nil {
 		return nil, err
 	}
@@ -108,12 +116,18 @@ func Convert(ctx context.Context, opt Options) (*Result, error) {
 		}
 		return nil, err
 	}
+
 	c.collectLosses()
-	if c.State, err = c.b.Finish(src.LastTxID); err != nil {
+	c.State, err = c.b.Finish(src.LastTxID)
+	if err != nil {
 		return nil, fmt.Errorf("%s: inconsistent snapshots: %w", src.ImagePath, err)
 	}
-	prepare := &op.Upgrade{Head: op.Head{Time: time.Now().UnixMilli()},
-		Action: op.UpgradePrepareImport, Level: feature.Latest}
+
+	prepare := &op.Upgrade{
+		Head:   op.Head{Time: time.Now().UnixMilli()},
+		Action: op.UpgradePrepareImport,
+		Level:  feature.Latest,
+	}
 	if _, err := c.State.Apply(src.LastTxID+1, op.Encode(nil, prepare)); err != nil {
 		return nil, err
 	}
@@ -123,13 +137,14 @@ func Convert(ctx context.Context, opt Options) (*Result, error) {
 // startStep returns a function that counts records of a step, and fails if the import is canceled.
 func (c *converter) startStep(name string, total int64) func(records int) error {
 	const interval = 1 << 14
-	var done, next int64
+	var done, nextReport int64
 	return func(records int) error {
 		done += int64(records)
-		if done < next {
+		if done < nextReport {
 			return nil
 		}
-		next = done + interval
+
+		nextReport = done + interval
 		if c.opt.Progress != nil {
 			c.opt.Progress(name, done, max(done, total))
 		}
@@ -149,23 +164,27 @@ func (c *converter) collectLosses() {
 			c.b.Erase(id)
 		}
 	}
+
 	for name := range c.pools {
 		c.addLoss("cache pool", "%s", name)
 	}
 	for id, d := range c.directives {
 		c.addLoss("cache directive", "%s (id %d, pool %s)", d.path, id, d.pool)
 	}
+
 	for id := range c.clamped {
 		if c.b.Type(id) != 0 {
 			c.addLoss("time before 1970 or after 10889", "%s", c.b.Path(id))
 		}
 	}
+
 	for id := range c.provided {
 		if c.b.Attrs(id).Policy == policyProvided {
 			c.Warnings = append(c.Warnings, c.b.Path(id)+" has the storage policy PROVIDED, "+
 				"but Redoubt can't read blocks that exist only in external storage")
 		}
 	}
+
 	slices.Sort(c.Warnings)
 	slices.SortFunc(c.Losses, func(a, b Loss) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.What, b.What))
@@ -174,12 +193,12 @@ func (c *converter) collectLosses() {
 
 // Save writes the namespace to the target's directories, which must be empty. If it is interrupted,
 // they either hold the whole namespace, or the import can be repeated. Call Target.Commit next.
-func (r *Result) Save(t *Target) error {
+func (r *Result) Save(target *Target) error {
 	if err := r.Source.CheckUnchanged(); err != nil {
 		return err
 	}
-	if err := t.Prepare(); err != nil {
+	if err := target.Prepare(); err != nil {
 		return err
 	}
-	return namenode.FormatWithState(t.fs, t.NameDirs, t.EditsDirs, r.Source.Cluster, r.State)
+	return namenode.FormatWithState(target.fs, target.NameDirs, target.EditsDirs, r.Source.Cluster, r.State)
 }

@@ -39,15 +39,21 @@ type decodedInode struct {
 func (c *converter) loadInodes(img *format.Image) error {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
-	empty, full := make(chan *inodeBatch, inodeBatches), make(chan *inodeBatch, inodeBatches)
+
+	empty := make(chan *inodeBatch, inodeBatches)
+	full := make(chan *inodeBatch, inodeBatches)
 	for range inodeBatches {
 		empty <- new(inodeBatch)
 	}
+
 	var addErr, decodeErr error
 	go func() {
 		defer close(full)
 		decodeErr = c.decodeInodes(ctx, img, empty, full)
 	}()
+
+	// After an error, keep recycling batches, so that the decoder does not block before it sees the
+	// cancellation.
 	count := c.startStep("loading inodes", img.NumInodes)
 	for batch := range full {
 		if addErr == nil {
@@ -63,19 +69,27 @@ func (c *converter) loadInodes(img *format.Image) error {
 
 // decodeInodes fills batches with the image's inodes. It uses the converter's maps, but not its
 // builder.
-func (c *converter) decodeInodes(ctx context.Context, img *format.Image, empty <-chan *inodeBatch, full chan<- *inodeBatch) error {
-	b := <-empty
+func (c *converter) decodeInodes(
+	ctx context.Context, img *format.Image, empty <-chan *inodeBatch, full chan<- *inodeBatch,
+) error {
+	batch := <-empty
 	send := func() {
-		next := b.first + len(b.inodes)
-		full <- b
-		b = <-empty
-		*b = inodeBatch{next, b.inodes[:0], b.names[:0], b.blocks[:0]}
+		next := batch.first + len(batch.inodes)
+		full <- batch
+		batch = <-empty
+		*batch = inodeBatch{
+			first:  next,
+			inodes: batch.inodes[:0],
+			names:  batch.names[:0],
+			blocks: batch.blocks[:0],
+		}
 	}
+
 	err := img.ReadInodesInRuns(func(in *format.Inode) error {
-		if err := c.appendInode(b, in); err != nil {
+		if err := c.appendInode(batch, in); err != nil {
 			return inodeError(in, err)
 		}
-		if len(b.inodes) < inodesPerBatch {
+		if len(batch.inodes) < inodesPerBatch {
 			return nil
 		}
 		send()
@@ -87,32 +101,37 @@ func (c *converter) decodeInodes(ctx context.Context, img *format.Image, empty <
 	return err
 }
 
-func (c *converter) appendInode(b *inodeBatch, in *format.Inode) error {
+func (c *converter) appendInode(batch *inodeBatch, in *format.Inode) error {
 	id := uint64(in.ID)
-	b.names = append(b.names, in.Name...)
-	b.blocks = append(b.blocks, in.Blocks...)
-	b.inodes = append(b.inodes, decodedInode{
+	batch.names = append(batch.names, in.Name...)
+	batch.blocks = append(batch.blocks, in.Blocks...)
+	batch.inodes = append(batch.inodes, decodedInode{
 		id:     id,
-		name:   b.names[len(b.names)-len(in.Name):],
-		blocks: b.blocks[len(b.blocks)-len(in.Blocks):],
+		name:   batch.names[len(batch.names)-len(in.Name):],
+		blocks: batch.blocks[len(batch.blocks)-len(in.Blocks):],
 	})
-	d := &b.inodes[len(b.inodes)-1]
+
+	decoded := &batch.inodes[len(batch.inodes)-1]
 	if in.UnderConstruction {
-		d.writer = &namespace.Writer{Holder: in.ClientName, Machine: in.ClientMachine}
+		decoded.writer = &namespace.Writer{Holder: in.ClientName, Machine: in.ClientMachine}
 	}
 	if in.Type == format.Symlink {
 		c.symlinks[id] = string(in.Target)
 	}
-	err := c.convertAttrs(&d.attrs, id, in)
-	d.attrs.ACL, d.attrs.XAttrs = slices.Clone(d.attrs.ACL), inode.CloneXAttrs(d.attrs.XAttrs)
+
+	// The reader reuses the memory of in for the next inode, so the batch needs its own copies.
+	err := c.convertAttrs(&decoded.attrs, id, in)
+	decoded.attrs.ACL = slices.Clone(decoded.attrs.ACL)
+	decoded.attrs.XAttrs = inode.CloneXAttrs(decoded.attrs.XAttrs)
 	return err
 }
 
-func (c *converter) addInodes(img *format.Image, b *inodeBatch) error {
-	for i := range b.inodes {
-		d := &b.inodes[i]
-		if err := c.b.AddInode(d.id, inode.UnsafeString(d.name), &d.attrs, d.blocks, d.writer); err != nil {
-			return locateInodeError(img, b.first+i, err)
+func (c *converter) addInodes(img *format.Image, batch *inodeBatch) error {
+	for i := range batch.inodes {
+		decoded := &batch.inodes[i]
+		name := inode.UnsafeString(decoded.name)
+		if err := c.b.AddInode(decoded.id, name, &decoded.attrs, decoded.blocks, decoded.writer); err != nil {
+			return locateInodeError(img, batch.first+i, err)
 		}
 	}
 	return nil

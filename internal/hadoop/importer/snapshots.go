@@ -14,8 +14,8 @@ import (
 
 // Hadoop records the past in directories: a diff lists the children that were created and deleted
 // after a snapshot. Redoubt records it in the children: a version says where an inode was, and ends
-// with the newest snapshot that shows it. A diff's snapshot need not even contain the inode, so diffs
-// can't be turned into versions one by one. Instead:
+// with the newest snapshot that shows it. A diff's snapshot need not even contain the inode, so
+// diffs can't be turned into versions one by one. Instead:
 //
 //  1. Undo each directory's diffs, newest first. That yields its links: which child it had under
 //     which name, between which snapshots.
@@ -80,11 +80,18 @@ func (c *converter) loadSnapshots(img *format.Image, refs references) error {
 	if err != nil {
 		return err
 	}
-	s := &snapshotConverter{converter: c, refs: refs, snapshots: map[uint64]*snapshotInfo{},
-		histories: map[uint64]*inodeHistory{}, arrivals: map[uint64]uint64{}}
+	s := &snapshotConverter{
+		converter: c,
+		refs:      refs,
+		snapshots: map[uint64]*snapshotInfo{},
+		histories: map[uint64]*inodeHistory{},
+		arrivals:  map[uint64]uint64{},
+	}
 	if err := s.indexSnapshots(table.Snapshots); err != nil {
 		return img.LocateError(format.SectionSnapshots, err)
 	}
+
+	// Work out what each snapshot contains.
 	if err := img.ReadDiffs(s.undoDiffs); err != nil {
 		return err
 	}
@@ -92,12 +99,15 @@ func (c *converter) loadSnapshots(img *format.Image, refs references) error {
 	if err := s.walkSnapshots(img.NumInodes); err != nil {
 		return err
 	}
+
+	// Add the result to the namespace.
 	if err := s.addSnapshots(&table); err != nil {
 		return img.LocateError(format.SectionSnapshots, err)
 	}
 	if err := s.addHistories(); err != nil {
 		return img.LocateError(format.SectionDiffs, err)
 	}
+
 	freed, err := c.b.FinishSnapshots()
 	if freed > 0 {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("skipped %d inodes of the image that no path "+
@@ -109,21 +119,29 @@ func (c *converter) loadSnapshots(img *format.Image, refs references) error {
 func (s *snapshotConverter) indexSnapshots(list []format.Snapshot) error {
 	for i := range list {
 		root, number := &list[i].Root, snapshotNumber(list[i].ID)
-		m := &snapshotInfo{SnapshotRecord: namespace.SnapshotRecord{
-			Number: number, Dir: uint64(root.ID), Name: string(root.Name), Time: root.ModTime}}
-		if s.snapshots[number] != nil || m.Name == "" || s.b.Type(m.Dir) != dfs.TypeDirectory {
+		snapshot := &snapshotInfo{SnapshotRecord: namespace.SnapshotRecord{
+			Number: number,
+			Dir:    uint64(root.ID),
+			Name:   string(root.Name),
+			Time:   root.ModTime,
+		}}
+		if s.snapshots[number] != nil || snapshot.Name == "" || s.b.Type(snapshot.Dir) != dfs.TypeDirectory {
 			return fmt.Errorf("snapshot %d is listed twice, or has no name or directory", list[i].ID)
 		}
-		if err := s.convertAttrs(&m.attrs, m.Dir, root); err != nil {
+
+		if err := s.convertAttrs(&snapshot.attrs, snapshot.Dir, root); err != nil {
 			return err
 		}
 		if slices.ContainsFunc(root.XAttrs, isDeletionMark) {
 			s.Warnings = append(s.Warnings, fmt.Sprintf("snapshot %s of %s awaits ordered deletion, "+
-				"which Redoubt does not need: delete it after the import", m.Name, s.b.Path(m.Dir)))
+				"which Redoubt does not need: delete it after the import",
+				snapshot.Name, s.b.Path(snapshot.Dir)))
 		}
-		s.snapshots[number] = m
-		s.historyOf(m.Dir)
+
+		s.snapshots[number] = snapshot
+		s.historyOf(snapshot.Dir)
 	}
+
 	s.numbers = slices.Sorted(maps.Keys(s.snapshots))
 	return nil
 }
@@ -146,42 +164,51 @@ func (s *snapshotConverter) undoDiffs(list *format.DiffList) error {
 	if len(list.Diffs) == 0 {
 		return nil
 	}
-	h := s.historyOf(id)
-	if typ := s.b.Type(id); typ == 0 || isDir != (typ == dfs.TypeDirectory) || h.states != nil {
+
+	history := s.historyOf(id)
+	inodeType := s.b.Type(id)
+	if inodeType == 0 || isDir != (inodeType == dfs.TypeDirectory) || history.states != nil {
 		return fmt.Errorf("diffs of inode %d, which is missing, of another type, or listed twice", id)
 	}
+
+	// Go back from the present, one diff at a time. What a diff does not set carries over from the
+	// newer state.
 	state := pastState{until: present, size: s.b.Size(id)}
 	changed := map[string]int{}
 	for i := range list.Diffs {
-		d := &list.Diffs[i]
-		if snapshotNumber(d.Snapshot) > state.until {
+		diff := &list.Diffs[i]
+		if snapshotNumber(diff.Snapshot) > state.until {
 			return fmt.Errorf("the diffs of inode %d are out of order", id)
 		}
-		state.until = snapshotNumber(d.Snapshot)
-		if m := s.snapshots[state.until]; m != nil && m.Dir == id {
-			state.attrs = &m.attrs
-		} else if d.Copy != nil {
+		state.until = snapshotNumber(diff.Snapshot)
+
+		// The root of a snapshot has the attributes that the snapshot itself records.
+		if snapshot := s.snapshots[state.until]; snapshot != nil && snapshot.Dir == id {
+			state.attrs = &snapshot.attrs
+		} else if diff.Copy != nil {
 			state.attrs = new(namespace.Attrs)
-			if err := s.convertAttrs(state.attrs, id, d.Copy); err != nil {
+			if err := s.convertAttrs(state.attrs, id, diff.Copy); err != nil {
 				return fmt.Errorf("inode %d: %w", id, err)
 			}
 		}
+
 		if isDir {
 			if state.attrs != nil {
 				s.savedUntil[id] = max(s.savedUntil[id], state.until)
 			}
-			if err := s.undoChildChanges(id, d, &state, changed); err != nil {
+			if err := s.undoChildChanges(id, diff, &state, changed); err != nil {
 				return err
 			}
 		} else {
-			state.size = d.FileSize
-			if len(d.Blocks) > 0 {
-				state.blocks = restoreDeletedLengths(d.Blocks, d.FileSize)
+			state.size = diff.FileSize
+			if len(diff.Blocks) > 0 {
+				state.blocks = restoreDeletedLengths(diff.Blocks, diff.FileSize)
 			}
 		}
-		h.states = append(h.states, state)
+		history.states = append(history.states, state)
 	}
-	slices.Reverse(h.states)
+
+	slices.Reverse(history.states)
 	return s.ctx.Err()
 }
 
@@ -189,18 +216,19 @@ func (s *snapshotConverter) undoDiffs(list *format.DiffList) error {
 // no diff for that snapshot. Its children are then those of the next state.
 func (s *snapshotConverter) addMissingRootStates() {
 	for _, number := range s.numbers {
-		m := s.snapshots[number]
-		h := s.histories[m.Dir]
-		i, found := h.findState(number)
+		snapshot := s.snapshots[number]
+		history := s.histories[snapshot.Dir]
+		i, found := history.findState(number)
 		if found {
 			continue
 		}
-		state := pastState{until: number, attrs: &m.attrs, size: s.b.Size(m.Dir)}
-		if i < len(h.states) {
-			state.size = h.states[i].size
+
+		state := pastState{until: number, attrs: &snapshot.attrs, size: s.b.Size(snapshot.Dir)}
+		if i < len(history.states) {
+			state.size = history.states[i].size
 		}
-		h.states = slices.Insert(h.states, i, state)
-		s.savedUntil[m.Dir] = max(s.savedUntil[m.Dir], number)
+		history.states = slices.Insert(history.states, i, state)
+		s.savedUntil[snapshot.Dir] = max(s.savedUntil[snapshot.Dir], number)
 	}
 }
 
@@ -213,12 +241,14 @@ func (h *inodeHistory) findState(snapshot uint64) (i int, found bool) {
 
 // undoChildChanges takes a directory back past one diff. changed maps the names in newer diffs to
 // the index of their former link, or to -1 if the directory had no such child before them.
-func (s *snapshotConverter) undoChildChanges(dir uint64, d *format.Diff, state *pastState, changed map[string]int) error {
-	h := s.histories[dir]
+func (s *snapshotConverter) undoChildChanges(
+	dir uint64, diff *format.Diff, state *pastState, changed map[string]int,
+) error {
+	history := s.histories[dir]
 	removeChild := func(name string) {
 		i, isChanged := changed[name]
 		if isChanged && i >= 0 {
-			h.former[i].since = state.until
+			history.former[i].since = state.until
 			state.size--
 		} else if child := s.b.Child(dir, name); !isChanged && child != 0 {
 			s.arrivals[child] = state.until
@@ -226,22 +256,30 @@ func (s *snapshotConverter) undoChildChanges(dir uint64, d *format.Diff, state *
 		}
 		changed[name] = -1
 	}
-	for _, name := range d.Created {
+
+	for _, name := range diff.Created {
 		removeChild(string(name))
 	}
+
 	var invalid error
-	err := s.refs.forEach(d.Deleted, d.DeletedRefs, func(r reference) {
-		_, name := s.b.Location(r.inode)
+	err := s.refs.forEach(diff.Deleted, diff.DeletedRefs, func(ref reference) {
+		_, name := s.b.Location(ref.inode)
 		if name == "" {
-			invalid = fmt.Errorf("directory %d: deleted child %d does not exist", dir, r.inode)
+			invalid = fmt.Errorf("directory %d: deleted child %d does not exist", dir, ref.inode)
 			return
 		}
-		name = cmp.Or(r.name, name)
+
+		name = cmp.Or(ref.name, name)
 		removeChild(name)
-		changed[name] = len(h.former)
-		h.former = append(h.former, link{parent: dir, child: r.inode, name: name, until: state.until})
+		changed[name] = len(history.former)
+		history.former = append(history.former, link{
+			parent: dir,
+			child:  ref.inode,
+			name:   name,
+			until:  state.until,
+		})
 		state.size++
-		s.historyOf(r.inode)
+		s.historyOf(ref.inode)
 	})
 	return cmp.Or(err, invalid)
 }
@@ -267,36 +305,43 @@ func (s *snapshotConverter) walkSnapshots(numInodes int64) error {
 		dir := s.snapshots[number].Dir
 		byDir[dir] = append(byDir[dir], number)
 	}
+
 	var stack []sighting
 	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
 		parent, _ := s.b.Location(dir)
 		stack = append(stack, sighting{s.currentLink(parent, dir), byDir[dir]})
 	}
+
 	count := s.startStep("converting snapshots", numInodes)
 	for len(stack) > 0 {
-		at := stack[len(stack)-1]
+		visit := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
+		// follow descends through a link with those of the visit's snapshots in which it exists.
 		follow := func(l link) {
-			first, end := countUpTo(at.snapshots, l.since), countUpTo(at.snapshots, l.until)
+			first, end := countUpTo(visit.snapshots, l.since), countUpTo(visit.snapshots, l.until)
 			if first < end {
-				stack = append(stack, sighting{l, at.snapshots[first:end]})
+				stack = append(stack, sighting{l, visit.snapshots[first:end]})
 			}
 		}
-		m := s.snapshots[at.snapshots[0]]
-		m.Next = max(m.Next, at.child+1)
-		if h := s.histories[at.child]; h != nil {
-			at.snapshots = s.dropRepeatedSightings(h, at)
-			if len(at.snapshots) == 0 {
+
+		oldest := s.snapshots[visit.snapshots[0]]
+		oldest.Next = max(oldest.Next, visit.child+1)
+
+		if history := s.histories[visit.child]; history != nil {
+			visit.snapshots = s.dropRepeatedSightings(history, visit)
+			if len(visit.snapshots) == 0 {
 				continue
 			}
-			h.sightings = append(h.sightings, at)
-			for _, l := range h.former {
+			history.sightings = append(history.sightings, visit)
+			for _, l := range history.former {
 				follow(l)
 			}
 		}
-		if s.b.Type(at.child) == dfs.TypeDirectory {
-			s.b.ForEachChild(at.child, func(child uint64) { follow(s.currentLink(at.child, child)) })
+
+		if s.b.Type(visit.child) == dfs.TypeDirectory {
+			s.b.ForEachChild(visit.child, func(child uint64) { follow(s.currentLink(visit.child, child)) })
 		}
+
 		if err := count(1); err != nil {
 			return err
 		}
@@ -306,25 +351,26 @@ func (s *snapshotConverter) walkSnapshots(numInodes int64) error {
 
 // dropRepeatedSightings returns the snapshots of a sighting in which the inode has no other path.
 // Only damaged diffs lead to an inode twice, and they may even form a cycle.
-func (s *snapshotConverter) dropRepeatedSightings(h *inodeHistory, at sighting) []uint64 {
-	list := at.snapshots
-	for _, other := range h.sightings {
+func (s *snapshotConverter) dropRepeatedSightings(history *inodeHistory, visit sighting) []uint64 {
+	remaining := visit.snapshots
+	for _, other := range history.sightings {
 		seen := other.snapshots
-		if len(list) == 0 || seen[0] > list[len(list)-1] || seen[len(seen)-1] < list[0] {
+		if len(remaining) == 0 || seen[0] > remaining[len(remaining)-1] || seen[len(seen)-1] < remaining[0] {
 			continue
 		}
-		list = slices.DeleteFunc(slices.Clone(list), func(number uint64) bool {
+
+		remaining = slices.DeleteFunc(slices.Clone(remaining), func(number uint64) bool {
 			_, repeated := slices.BinarySearch(seen, number)
 			if repeated {
-				m := s.snapshots[number]
-				_, name := s.b.Location(at.child)
+				snapshot := s.snapshots[number]
+				_, name := s.b.Location(visit.child)
 				s.addLoss("second path of an inode in a snapshot", "%q (inode %d) in snapshot %s of %s",
-					cmp.Or(at.name, name), at.child, m.Name, s.b.Path(m.Dir))
+					cmp.Or(visit.name, name), visit.child, snapshot.Name, s.b.Path(snapshot.Dir))
 			}
 			return repeated
 		})
 	}
-	return list
+	return remaining
 }
 
 func (s *snapshotConverter) addSnapshots(table *format.SnapshotTable) error {
@@ -332,15 +378,18 @@ func (s *snapshotConverter) addSnapshots(table *format.SnapshotTable) error {
 	for _, dir := range table.Snapshottable {
 		records = append(records, &namespace.SnapshotDirRecord{Dir: uint64(dir)})
 	}
+
+	// Next must not decrease from one snapshot to the following one.
 	var next uint64
 	for _, number := range s.numbers {
-		m := s.snapshots[number]
-		next = max(next, m.Next)
-		m.Next = next
-		records = append(records, &m.SnapshotRecord)
+		snapshot := s.snapshots[number]
+		next = max(next, snapshot.Next)
+		snapshot.Next = next
+		records = append(records, &snapshot.SnapshotRecord)
 	}
-	for _, r := range records {
-		if err := s.b.AddSnapshotRecord(r); err != nil {
+
+	for _, record := range records {
+		if err := s.b.AddSnapshotRecord(record); err != nil {
 			return err
 		}
 	}
@@ -355,9 +404,11 @@ func (s *snapshotConverter) addHistories() error {
 		}
 		delete(s.histories, id)
 	}
+
 	for id, since := range s.arrivals {
 		if since := s.simplifyArrival(id, since); since != 0 {
-			if err := s.b.AddSnapshotRecord(&namespace.SnapshotMoveRecord{Inode: id, Since: since}); err != nil {
+			move := &namespace.SnapshotMoveRecord{Inode: id, Since: since}
+			if err := s.b.AddSnapshotRecord(move); err != nil {
 				return err
 			}
 		}
@@ -365,8 +416,8 @@ func (s *snapshotConverter) addHistories() error {
 	return nil
 }
 
-// simplifyArrival returns the newest snapshot up to since, or 0 if the inode's ID already shows that
-// it is in none of these. That holds for most inodes that were created rather than renamed.
+// simplifyArrival returns the newest snapshot up to since, or 0 if the inode's ID already shows
+// that it is in none of these. That holds for most inodes that were created rather than renamed.
 func (s *snapshotConverter) simplifyArrival(id, since uint64) uint64 {
 	n := countUpTo(s.numbers, since)
 	if n == 0 || id >= s.snapshots[s.numbers[n-1]].Next {
@@ -383,53 +434,63 @@ type period struct {
 }
 
 // splitIntoPeriods returns the inode's periods, oldest first.
-func (h *inodeHistory) splitIntoPeriods() (list []period) {
-	for _, at := range h.sightings {
-		for rest := at.snapshots; len(rest) > 0; {
+func (h *inodeHistory) splitIntoPeriods() (periods []period) {
+	for _, visit := range h.sightings {
+		for rest := visit.snapshots; len(rest) > 0; {
 			state, _ := h.findState(rest[0])
 			n := len(rest)
 			if state < len(h.states) {
 				n = countUpTo(rest, h.states[state].until)
 			}
-			list = append(list, period{at.link, state, rest[n-1]})
+			periods = append(periods, period{link: visit.link, state: state, newest: rest[n-1]})
 			rest = rest[n:]
 		}
 	}
-	slices.SortFunc(list, func(a, b period) int { return cmp.Compare(b.newest, a.newest) })
-	list = slices.CompactFunc(list, func(a, b period) bool { return a.link == b.link && a.state == b.state })
-	slices.Reverse(list)
-	return list
+
+	// Merge neighbors with the same link and state. CompactFunc keeps the first of each run, so
+	// sort the newest first.
+	slices.SortFunc(periods, func(a, b period) int { return cmp.Compare(b.newest, a.newest) })
+	periods = slices.CompactFunc(periods, func(a, b period) bool {
+		return a.link == b.link && a.state == b.state
+	})
+	slices.Reverse(periods)
+	return periods
 }
 
-func (s *snapshotConverter) addVersions(id uint64, h *inodeHistory) error {
+func (s *snapshotConverter) addVersions(id uint64, history *inodeHistory) error {
 	current := namespace.Version{Attrs: s.b.Attrs(id), Size: s.b.Size(id)}
 	current.Parent, current.Name = s.b.Location(id)
+
 	var previous period
 	var since uint64
-	for _, p := range h.splitIntoPeriods() {
+	for _, p := range history.splitIntoPeriods() {
 		if p.link != previous.link {
 			since = max(min(p.link.since, p.newest-1), previous.newest)
 		}
 		previous = p
-		if p.link.until == present && p.state == len(h.states) {
+
+		// A period that shows the inode as it is now needs no version.
+		if p.link.until == present && p.state == len(history.states) {
 			continue
 		}
-		v := current
-		v.Since, v.Until = s.simplifyArrival(id, since), p.newest
+
+		version := current
+		version.Since, version.Until = s.simplifyArrival(id, since), p.newest
 		if p.link.until != present {
-			v.Parent, v.Name = p.link.parent, p.link.name
+			version.Parent, version.Name = p.link.parent, p.link.name
 			if current.Parent != 0 {
 				s.arrivals[id] = max(s.arrivals[id], p.newest)
 			}
 		}
-		if p.state < len(h.states) {
-			state := h.states[p.state]
-			v.Size, v.Blocks = state.size, state.blocks
+		if p.state < len(history.states) {
+			state := history.states[p.state]
+			version.Size, version.Blocks = state.size, state.blocks
 			if state.attrs != nil {
-				v.Attrs = *state.attrs
+				version.Attrs = *state.attrs
 			}
 		}
-		if err := s.b.AddVersion(id, &v); err != nil {
+
+		if err := s.b.AddVersion(id, &version); err != nil {
 			return err
 		}
 	}

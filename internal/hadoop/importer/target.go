@@ -27,8 +27,8 @@ import (
 //
 // The marker holds the highest transaction in the names of Hadoop's files. It is written first and
 // removed last, and every command calls Commit before it opens a name directory, so a NameNode only
-// ever sees the usual layout. Release 0.3.0 ran in the staging directory, and Commit moves its files
-// in the same way.
+// ever sees the usual layout. Release 0.3.0 ran in the staging directory, and Commit moves its
+// files in the same way.
 const (
 	stagingDir = "redoubt"
 	// MarkerFile is the file that marks a staging directory.
@@ -53,9 +53,12 @@ func ResolveTarget(fsys vfs.FS, nameDirs, editsDirs []string) *Target {
 	for _, dirs := range [][]string{t.NameDirs, t.EditsDirs} {
 		for i, dir := range dirs {
 			isHadoop := format.IsNameDir(fsys, dir)
-			if _, err := fsys.Stat(markerPath(dir)); !isHadoop && err != nil {
+			_, err := fsys.Stat(markerPath(dir))
+			hasMarker := err == nil
+			if !isHadoop && !hasMarker {
 				continue
 			}
+
 			dirs[i] = path.Join(dir, stagingDir)
 			if slices.Contains(t.staged, dir) {
 				continue
@@ -87,6 +90,7 @@ func (t *Target) Prepare() error {
 		if err != nil {
 			return err
 		}
+
 		if err := t.fs.MkdirAll(path.Join(dir, stagingDir)); err != nil {
 			return err
 		}
@@ -102,8 +106,9 @@ func (t *Target) Prepare() error {
 }
 
 // Commit moves a staged namespace to the configured directories, and reports whether there was one.
-// It deletes none of Hadoop's files, and tells out where they are. If it is interrupted, the next
-// call continues. It moves nothing if a NameNode is running, or if Hadoop's has run since Prepare.
+// It deletes none of Hadoop's files, and writes their new location to out. If it is interrupted,
+// the next call continues. It moves nothing if a NameNode is running, or if Hadoop's NameNode has
+// run since Prepare.
 func (t *Target) Commit(out io.Writer) (committed bool, err error) {
 	if needed, err := t.NeedsImport(); needed || err != nil || len(t.staged) == 0 {
 		return false, err
@@ -111,11 +116,13 @@ func (t *Target) Commit(out io.Writer) (committed bool, err error) {
 	if err := journal.RejectIncompatibleDirs(t.fs, t.NameDirs, t.EditsDirs); err != nil {
 		return false, err
 	}
+
 	routed := *t
 	routed.fs = vfs.RouteToRoots(t.fs)
 	if err := routed.moveStagedFiles(out); err != nil {
 		return false, err
 	}
+
 	for _, dir := range t.staged {
 		// If a crash brings the marker back, the next call finds nothing to move.
 		if err := t.fs.Remove(markerPath(dir)); err != nil {
@@ -132,15 +139,18 @@ func (t *Target) Commit(out io.Writer) (committed bool, err error) {
 func (t *Target) moveStagedFiles(out io.Writer) error {
 	for _, dir := range t.staged {
 		if _, err := t.fs.Stat(markerPath(dir)); err != nil {
-			return fmt.Errorf("%s holds Hadoop's files, but was not part of the import (%w). To return to Hadoop, roll back "+
-				"all name directories. To continue with Redoubt, rename %[1]s/current", dir, err)
+			return fmt.Errorf("%s holds Hadoop's files, but was not part of the import (%w). "+
+				"To return to Hadoop, roll back all name directories. "+
+				"To continue with Redoubt, rename %[1]s/current", dir, err)
 		}
+
 		root, err := t.fs.OpenRoot(dir)
 		if err != nil {
 			return err
 		}
 		defer root.Close()
-		// Hadoop's NameNode holds the first lock, and that of release 0.3.0 the second.
+
+		// Hadoop's NameNode holds the first lock, and a NameNode of release 0.3.0 the second.
 		for _, locked := range []string{dir, path.Join(dir, stagingDir)} {
 			lock, err := t.fs.Lock(path.Join(locked, lockFile))
 			if err != nil {
@@ -148,6 +158,7 @@ func (t *Target) moveStagedFiles(out io.Writer) error {
 			}
 			defer lock.Close()
 		}
+
 		check := t.checkNoSecondNamespace
 		if slices.Contains(t.HadoopDirs, dir) {
 			check = t.checkHadoopHasNotRun
@@ -156,36 +167,41 @@ func (t *Target) moveStagedFiles(out io.Writer) error {
 			return err
 		}
 	}
+
 	for _, dir := range t.staged {
 		err := t.clearCurrent(dir, out)
 		if err == nil {
 			err = t.moveUp(dir, out)
 		}
 		if err != nil {
-			return fmt.Errorf("move the namespace from %s/%s to %[1]s: %[3]w. Remove the cause and repeat the command", dir, stagingDir, err)
+			return fmt.Errorf("move the namespace from %s/%s to %[1]s: %[3]w. "+
+				"Remove the cause and repeat the command", dir, stagingDir, err)
 		}
 	}
 	return nil
 }
 
-// checkNoSecondNamespace returns an error if the staged namespace would displace another one, such as
-// a backup that was restored to DIR/current.
+// checkNoSecondNamespace returns an error if the staged namespace would displace another one, such
+// as a backup that was restored to DIR/current.
 func (t *Target) checkNoSecondNamespace(dir string) error {
 	_, err := t.fs.Stat(path.Join(dir, stagingDir, currentDir))
 	if errors.Is(err, fs.ErrNotExist) || t.isMoved(dir, currentDir) {
 		return nil
 	}
+
 	if found, err := t.hasPlaceholder(dir); found || err != nil {
 		return err
 	}
 	if empty, err := journal.NeedsFormat(t.fs, []string{dir}, nil); empty || err != nil {
 		return err
 	}
-	return fmt.Errorf("both %[1]s/current and %[1]s/%[2]s/current hold a namespace: rename the one that you don't want to use", dir, stagingDir)
+
+	return fmt.Errorf("both %[1]s/current and %[1]s/%[2]s/current hold a namespace: "+
+		"rename the one that you don't want to use", dir, stagingDir)
 }
 
-// hasPlaceholder reports whether DIR/current is as release 0.3.0 left it after finalizing an import:
-// it holds only a copy of VERSION, which begins with a comment.
+// hasPlaceholder reports whether DIR/current is as release 0.3.0 left it after finalizing an
+// import: it holds only a copy of VERSION, which begins with a comment.
 func (t *Target) hasPlaceholder(dir string) (bool, error) {
 	text, err := vfs.ReadFile(t.fs, path.Join(dir, currentDir, versionFile), 64<<10)
 	return bytes.HasPrefix(text, []byte("# The NameNode's files are in")), ignoreNotExist(err)
@@ -197,16 +213,18 @@ func (t *Target) checkHadoopHasNotRun(dir string) error {
 	if !format.IsNameDir(t.fs, dir) {
 		return fmt.Errorf("another command has changed %s meanwhile: repeat this one", dir)
 	}
+
 	text, err := vfs.ReadFile(t.fs, markerPath(dir), 64)
 	if err != nil {
 		return err
 	}
-	then, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+	txIDAtImport, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
 	if err != nil {
 		return fmt.Errorf("%s: %w", markerPath(dir), err)
 	}
-	now, err := t.findHighestTxID(dir)
-	if now > then {
+
+	txIDNow, err := t.findHighestTxID(dir)
+	if txIDNow > txIDAtImport {
 		return fmt.Errorf("Hadoop's NameNode has run on %[1]s since the import. "+
 			"To continue with Hadoop's state, move %[1]s/%[2]s away and import again. "+
 			"To continue with Redoubt's, rename %[1]s/current", dir, stagingDir)
@@ -220,8 +238,12 @@ func (t *Target) clearCurrent(dir string, out io.Writer) error {
 		if found, err := t.hasPlaceholder(dir); !found {
 			return err
 		}
-		return errors.Join(t.fs.Remove(path.Join(dir, currentDir, versionFile)), t.fs.Remove(path.Join(dir, currentDir)))
+		return errors.Join(
+			t.fs.Remove(path.Join(dir, currentDir, versionFile)),
+			t.fs.Remove(path.Join(dir, currentDir)),
+		)
 	}
+
 	// An earlier import that was rolled back may have left these. They describe another history of
 	// the same transactions.
 	for _, name := range []string{"changes", "past", "rollback"} {
@@ -229,9 +251,11 @@ func (t *Target) clearCurrent(dir string, out io.Writer) error {
 			return err
 		}
 	}
+
 	aside, err := journal.MoveAside(t.fs, dir, currentDir, "hadoop")
 	if err == nil {
-		fmt.Fprintf(out, "moved Hadoop's files to %s: a rollback needs them there, and you can delete them after you finalize\n", aside)
+		fmt.Fprintf(out, "moved Hadoop's files to %s: "+
+			"a rollback needs them there, and you can delete them after you finalize\n", aside)
 	}
 	return err
 }
@@ -242,17 +266,20 @@ func (t *Target) moveUp(dir string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		if e.Name == MarkerFile || e.Name == lockFile || t.isMoved(dir, e.Name) {
+
+	for _, entry := range entries {
+		if entry.Name == MarkerFile || entry.Name == lockFile || t.isMoved(dir, entry.Name) {
 			continue
 		}
-		if err := t.makeRoom(dir, e.Name); err != nil {
+
+		if err := t.makeRoom(dir, entry.Name); err != nil {
 			return err
 		}
-		if err := t.fs.Rename(path.Join(dir, stagingDir, e.Name), path.Join(dir, e.Name)); err != nil {
+		if err := t.fs.Rename(path.Join(dir, stagingDir, entry.Name), path.Join(dir, entry.Name)); err != nil {
 			return err
 		}
 	}
+
 	fmt.Fprintf(out, "the namespace is now in %s\n", path.Join(dir, currentDir))
 	return t.fs.SyncDir(dir)
 }
@@ -270,12 +297,12 @@ func ignoreNotExist(err error) error {
 	return err
 }
 
-// isMoved reports whether dir already has the staged subdirectory of the given name. A power failure
-// during a rename between two directories can leave both names.
+// isMoved reports whether dir already has the staged subdirectory of the given name. A power
+// failure during a rename between two directories can leave both names.
 func (t *Target) isMoved(dir, name string) bool {
-	staged, err1 := t.fs.ReadDir(path.Join(dir, stagingDir, name))
-	moved, err2 := t.fs.ReadDir(path.Join(dir, name))
-	return err1 == nil && err2 == nil && slices.EqualFunc(staged, moved, func(a, b vfs.Entry) bool {
+	staged, stagedErr := t.fs.ReadDir(path.Join(dir, stagingDir, name))
+	moved, movedErr := t.fs.ReadDir(path.Join(dir, name))
+	return stagedErr == nil && movedErr == nil && slices.EqualFunc(staged, moved, func(a, b vfs.Entry) bool {
 		return a.Name == b.Name && a.Size == b.Size && a.ModTime.Equal(b.ModTime)
 	})
 }
@@ -285,7 +312,8 @@ func (t *Target) isMoved(dir, name string) bool {
 func (t *Target) findHighestTxID(dir string) (highest uint64, err error) {
 	entries, err := t.fs.ReadDir(path.Join(dir, currentDir))
 	for _, e := range entries {
-		if n, err := strconv.ParseUint(e.Name[strings.LastIndexAny(e.Name, "_-")+1:], 10, 64); err == nil {
+		lastNumber := e.Name[strings.LastIndexAny(e.Name, "_-")+1:]
+		if n, err := strconv.ParseUint(lastNumber, 10, 64); err == nil {
 			highest = max(highest, n)
 		}
 	}
