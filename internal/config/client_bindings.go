@@ -15,7 +15,7 @@ import (
 
 // ClientBindings stores settings in client.Config, kms.NewKey and this package's structs for the
 // shell. A client validates these settings only when it fills such a struct.
-var ClientBindings = BindReplacePolicy(func(c *client.Config) *client.WriteConfig { return &c.Write }, site.Bindings{
+var ClientBindings = BindReplacePolicy(clientWriteConfig, site.Bindings{
 	"dfs.replication": {
 		site.Bind(func(c *FileCreationSettings) *uint16 { return &c.Replication }),
 	},
@@ -41,10 +41,12 @@ var ClientBindings = BindReplacePolicy(func(c *client.Config) *client.WriteConfi
 		site.BindWithDefault(func(c *BalancerSettings) *time.Duration { return &c.Heartbeat }),
 	},
 	"ipc.client.rpc-timeout.ms": {
-		site.BindWithZeroSubstitute(InfiniteTimeout, func(c *client.Config) *time.Duration { return &c.RPCTimeout }),
+		site.BindWithZeroSubstitute(InfiniteTimeout,
+			func(c *client.Config) *time.Duration { return &c.RPCTimeout }),
 	},
 	"dfs.client.socket-timeout": {
-		site.BindWithZeroSubstitute(InfiniteTimeout, func(c *client.Config) *time.Duration { return &c.Read.Timeout }),
+		site.BindWithZeroSubstitute(InfiniteTimeout,
+			func(c *client.Config) *time.Duration { return &c.Read.Timeout }),
 	},
 	"dfs.namenode.redundancy.interval.seconds": {
 		site.BindWithDefault(func(c *BalancerSettings) *time.Duration { return &c.Repair }),
@@ -162,6 +164,8 @@ var ClientBindings = BindReplacePolicy(func(c *client.Config) *client.WriteConfi
 	},
 })
 
+func clientWriteConfig(c *client.Config) *client.WriteConfig { return &c.Write }
+
 // BindReplacePolicy adds to b the settings that decide whether a write goes on without a failed
 // DataNode, and returns b. The servers need them too, because they are the writers for WebHDFS.
 func BindReplacePolicy[C any](write func(*C) *client.WriteConfig, b site.Bindings) site.Bindings {
@@ -188,7 +192,8 @@ func BindReplacePolicy[C any](write func(*C) *client.WriteConfig, b site.Binding
 }
 
 func isReplacePolicyKey(key string) bool {
-	return strings.HasPrefix(key, "dfs.client.block.write.replace-datanode-on-failure.") && ClientBindings[key] != nil
+	const prefix = "dfs.client.block.write.replace-datanode-on-failure."
+	return strings.HasPrefix(key, prefix) && ClientBindings[key] != nil
 }
 
 // FillServer is like b.Fill, but leaves the invalid values of BindReplacePolicy's settings to
@@ -196,7 +201,9 @@ func isReplacePolicyKey(key string) bool {
 func (c *Conf) FillServer(b site.Bindings, target any) error {
 	err := b.Fill(c.Conf, target)
 	if invalid, ok := errors.AsType[*site.Errors](err); ok {
-		invalid.Faults = slices.DeleteFunc(invalid.Faults, func(f site.ValueError) bool { return isReplacePolicyKey(f.Key) })
+		invalid.Faults = slices.DeleteFunc(invalid.Faults, func(fault site.ValueError) bool {
+			return isReplacePolicyKey(fault.Key)
+		})
 		if len(invalid.Faults) == 0 {
 			return nil
 		}

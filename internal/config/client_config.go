@@ -19,18 +19,24 @@ func (c *Conf) RetryPolicyEnabled() bool { return c.Bool("dfs.client.retry.polic
 func (c *Conf) ClientConfig(authority string) (client.Config, error) {
 	var cfg client.Config
 	var hedge hedgedReadSettings
-	own, err := c.ResolvePerNodeKeys("." + authority)
+	resolved, err := c.ResolvePerNodeKeys("." + authority)
 	if err == nil {
-		err = errors.Join(ClientBindings.Fill(own, &cfg), ClientBindings.Fill(own, &hedge), c.setClientCredentials(&cfg.Security, authority))
+		err = errors.Join(
+			ClientBindings.Fill(resolved, &cfg),
+			ClientBindings.Fill(resolved, &hedge),
+			c.setClientCredentials(&cfg.Security, authority),
+		)
 	}
 	if err != nil {
 		return cfg, err
 	}
+
 	cfg.Keys.TLS = c.ClientTLSConfig
 	cfg.Keys.Tokens, _ = c.LoadTokens() // token errors were reported while loading the credentials
 	if hedge.pool > 0 {
 		cfg.Read.Hedge = time.Duration(hedge.millis) * time.Millisecond
 	}
+
 	if cfg.NameNodes, err = c.NameNodeRPCAddresses(authority); err != nil {
 		return cfg, err
 	}
@@ -100,8 +106,8 @@ func (c *Conf) BalancerSettings() (b BalancerSettings, err error) {
 
 // parseTrashMinutes parses fs.trash.interval as Hadoop does: fractional minutes without a unit.
 func (s *DeleteSettings) parseTrashMinutes(text string) error {
-	n, err := number.ParseFloat(text)
-	s.Trash = time.Duration(n * float64(time.Minute))
+	minutes, err := number.ParseFloat(text)
+	s.Trash = time.Duration(minutes * float64(time.Minute))
 	return err
 }
 

@@ -19,14 +19,16 @@ import (
 // kerberosLogin logs a client in with the keytab named by Hadoop's KRB5KEYTAB and KRB5PRINCIPAL
 // variables, or else from the ticket cache.
 func (c *Conf) kerberosLogin() (*kerberos.Login, error) {
-	r, err := c.realm()
+	krb5, err := c.realm()
 	if err != nil {
 		return nil, err
 	}
+
 	if keytab := c.env("KRB5KEYTAB"); keytab != "" {
-		return kerberos.LoginFromKeytab(r.Config, cmp.Or(c.env("KRB5PRINCIPAL"), c.user), keytab)
+		return kerberos.LoginFromKeytab(krb5.Config, cmp.Or(c.env("KRB5PRINCIPAL"), c.user), keytab)
 	}
-	return kerberos.LoginFromTicketCache(r.Config, cmp.Or(c.String("hadoop.security.kerberos.ticket.cache.path"), c.env("KRB5CCNAME")))
+	cache := cmp.Or(c.String("hadoop.security.kerberos.ticket.cache.path"), c.env("KRB5CCNAME"))
+	return kerberos.LoginFromTicketCache(krb5.Config, cache)
 }
 
 // LoadTokens returns the delegation tokens named by the configuration and the environment. Among
@@ -41,12 +43,13 @@ func (c *Conf) LoadTokens() ([]dfs.Token, error) {
 		}
 		all = append(tokens, all...)
 	}
+
 	for _, text := range append(c.List("hadoop.tokens"), splitCommaSeparatedList(c.env(token.Env))...) {
-		t, err := token.ParseURLString(text)
+		parsed, err := token.ParseURLString(text)
 		if err != nil {
 			return nil, fmt.Errorf("%s or hadoop.tokens: want the urlString of a token: %w", token.Env, err)
 		}
-		all = slices.Insert(all, 0, *t)
+		all = slices.Insert(all, 0, *parsed)
 	}
 	return all, nil
 }
@@ -59,11 +62,11 @@ func (c *Conf) tokenFiles() []string {
 // ReadTokenFiles returns the tokens in the given token files.
 func ReadTokenFiles(files ...string) (all []dfs.Token, err error) {
 	for _, file := range files {
-		b, err := os.ReadFile(file)
+		data, err := os.ReadFile(file)
 		if err != nil {
 			return nil, err
 		}
-		tokens, err := token.ParseTokenFile(b)
+		tokens, err := token.ParseTokenFile(data)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
@@ -78,43 +81,56 @@ func (c *Conf) TokenServiceNames(authority string) (names []string) {
 	if c.isNameservice(authority) {
 		return []string{"ha-hdfs:" + authority}
 	}
+
 	addr := WithDefaultPort(authority, DefaultRPCPort)
 	host, port, _ := net.SplitHostPort(addr) // a malformed address matches no token
 	found := LookupIPs(host)
-	slices.SortStableFunc(found, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) }) // sort IPv4 addresses first, as Java does
+	// Sort IPv4 addresses first, as Java does.
+	slices.SortStableFunc(found, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) })
 	for _, ip := range found {
 		names = append(names, ip.String()+":"+port)
 	}
 	return append(names, addr)
 }
 
-// setClientCredentials fills s with the client's credentials for the given cluster: a delegation
+// setClientCredentials fills sec with the client's credentials for the given cluster: a delegation
 // token, a Kerberos ticket, or both.
-func (c *Conf) setClientCredentials(s *client.SecurityConfig, authority string) error {
+func (c *Conf) setClientCredentials(sec *client.SecurityConfig, authority string) error {
 	tokens, err := c.LoadTokens()
 	levels, protectionErr := c.rpcProtectionLevels()
 	if err != nil || protectionErr != nil {
 		return cmp.Or(err, protectionErr)
 	}
+
 	if len(tokens) > 0 {
 		services := c.TokenServiceNames(authority)
-		if i := slices.IndexFunc(tokens, func(t dfs.Token) bool { return t.Kind == token.KindDelegation && slices.Contains(services, t.Service) }); i >= 0 {
-			s.Token = &tokens[i]
+		i := slices.IndexFunc(tokens, func(t dfs.Token) bool {
+			return t.Kind == token.KindDelegation && slices.Contains(services, t.Service)
+		})
+		if i >= 0 {
+			sec.Token = &tokens[i]
 		}
 	}
-	if !c.KerberosEnabled() && s.Token == nil {
+
+	if !c.KerberosEnabled() && sec.Token == nil {
 		return nil
 	}
-	s.RPC = levels
+	sec.RPC = levels
 	if !c.KerberosEnabled() {
-		s.Fallback = true
+		sec.Fallback = true
 		return nil
 	}
-	s.NameNodes = cmp.Or(c.String("dfs.namenode.kerberos.principal.pattern"), c.String("dfs.namenode.kerberos.principal"))
-	s.DataNodes = c.String("dfs.datanode.kerberos.principal")
+
+	sec.NameNodes = cmp.Or(
+		c.String("dfs.namenode.kerberos.principal.pattern"),
+		c.String("dfs.namenode.kerberos.principal"),
+	)
+	sec.DataNodes = c.String("dfs.datanode.kerberos.principal")
+
+	// A client that has a token, or may fall back to simple authentication, needs no login.
 	login, err := c.login()
-	s.Login = (*client.Login)(login)
-	if err != nil && s.Token == nil && !c.Bool("ipc.client.fallback-to-simple-auth-allowed") {
+	sec.Login = (*client.Login)(login)
+	if err != nil && sec.Token == nil && !c.Bool("ipc.client.fallback-to-simple-auth-allowed") {
 		_, readErr := ReadTokenFiles(c.tokenFiles()...)
 		if readErr != nil {
 			err = fmt.Errorf("%w. A token file was skipped: %w", err, readErr)
@@ -140,17 +156,22 @@ func (c *Conf) RPCCredentials(forDataNode bool) (*hadooprpc.Credentials, error) 
 	if !c.KerberosEnabled() {
 		return nil, nil
 	}
+
 	var cfg client.Config
-	if err := errors.Join(ClientBindings.Fill(c.Conf, &cfg), c.setClientCredentials(&cfg.Security, "")); err != nil {
+	err := errors.Join(ClientBindings.Fill(c.Conf, &cfg), c.setClientCredentials(&cfg.Security, ""))
+	if err != nil {
 		return nil, err
 	}
-	s := &cfg.Security
-	if s.Login == nil && s.Token == nil {
+	sec := &cfg.Security
+	if sec.Login == nil && sec.Token == nil {
 		return nil, nil
 	}
-	auth := &hadooprpc.Credentials{Login: (*kerberos.Login)(s.Login), Levels: s.RPC, Fallback: s.Fallback}
-	if auth.Server = s.DataNodes; !forDataNode {
-		auth.Server, auth.Token = s.NameNodes, s.Token
+
+	auth := &hadooprpc.Credentials{Login: (*kerberos.Login)(sec.Login), Levels: sec.RPC, Fallback: sec.Fallback}
+	if forDataNode {
+		auth.Server = sec.DataNodes
+	} else {
+		auth.Server, auth.Token = sec.NameNodes, sec.Token
 	}
 	return auth, nil
 }
@@ -161,17 +182,20 @@ func (c *Conf) AuthenticatedUser() string {
 	if !c.KerberosEnabled() {
 		return ""
 	}
+
 	principal := ""
 	tokens, _ := c.LoadTokens() // ignore token errors here; ClientConfig reports them
+	isDelegation := func(t dfs.Token) bool { return t.Kind == token.KindDelegation }
 	if login, err := c.login(); err == nil {
 		principal = login.Principal()
-	} else if i := slices.IndexFunc(tokens, func(t dfs.Token) bool { return t.Kind == token.KindDelegation }); i >= 0 {
-		if d, err := token.ParseDelegationIdentifier(tokens[i].Identifier); err == nil {
-			principal = d.Owner
+	} else if i := slices.IndexFunc(tokens, isDelegation); i >= 0 {
+		if id, err := token.ParseDelegationIdentifier(tokens[i].Identifier); err == nil {
+			principal = id.Owner
 		}
 	}
-	if r, err := c.realm(); err == nil {
-		if user, err := r.rules.ShortName(principal); err == nil {
+
+	if krb5, err := c.realm(); err == nil {
+		if user, err := krb5.rules.ShortName(principal); err == nil {
 			return user
 		}
 	}

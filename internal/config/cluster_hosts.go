@@ -22,6 +22,7 @@ func ReadWorkerHosts(file, dir string) (list []string) {
 	if dir != "" {
 		files = append(files, filepath.Join(dir, "workers"), filepath.Join(dir, "slaves"))
 	}
+
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -40,23 +41,27 @@ func ReadWorkerHosts(file, dir string) (list []string) {
 // following redirects. Under Kerberos it presents the user's ticket, or else the NameNode's.
 func (c *Conf) ServerHTTPClient() func(*http.Request) (*http.Response, error) {
 	transport := &http.Transport{DisableKeepAlives: true} // this transport bypasses any HTTP proxy
-	scheme, tlsErr := "http", error(nil)
+	scheme := "http"
+	var tlsErr error
 	if c.HTTPPolicy() == node.HTTPSOnly {
 		scheme = "https"
 		transport.TLSClientConfig, tlsErr = c.ClientTLSConfig()
 	}
+
 	var creds *signin.Credentials
 	if c.KerberosEnabled() {
-		own := *c
-		own.login = sync.OnceValues(c.loginAsUserOrNameNode)
-		creds = &signin.Credentials{Negotiate: own.spnegoAuthorizationHeader}
+		withLogin := *c
+		withLogin.login = sync.OnceValues(c.loginAsUserOrNameNode)
+		creds = &signin.Credentials{Negotiate: withLogin.spnegoAuthorizationHeader}
 	}
+
 	return func(r *http.Request) (*http.Response, error) {
 		r.URL.Scheme = scheme
 		// Send the request even if the TLS settings failed to load, because a TLS error still shows
 		// the caller that a server is running.
 		reply, err := creds.Send(transport, r)
-		if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); unverified && tlsErr != nil {
+		_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
+		if unverified && tlsErr != nil {
 			err = tlsErr
 		}
 		return reply, err
@@ -70,6 +75,7 @@ func (c *Conf) loginAsUserOrNameNode() (*kerberos.Login, error) {
 	if err == nil {
 		return login, nil
 	}
+
 	id, err := c.nameNodeKerberosIdentity()
 	if err != nil {
 		return nil, err

@@ -15,17 +15,18 @@ type reconfiguredSettings struct{ sync.Map }
 // EffectiveSettings returns the current value and origin of each setting, including defaults and
 // changes made at run time. Secrets are redacted.
 func (c *Conf) EffectiveSettings() []web.Setting {
-	list := c.DescribeAllSettings(func(k *site.Key) bool {
+	described := c.DescribeAllSettings(func(k *site.Key) bool {
 		return slices.ContainsFunc(c.programs, k.IsReadBy)
 	})
-	out := make([]web.Setting, len(list))
-	for i, s := range list {
+
+	settings := make([]web.Setting, len(described))
+	for i, s := range described {
 		if fresh, ok := c.changed.Load(s.Name); ok {
 			s = fresh.(site.EffectiveSetting)
 		}
-		out[i] = web.Setting(s)
+		settings[i] = web.Setting(s)
 	}
-	return web.RedactSecrets(out)
+	return web.RedactSecrets(settings)
 }
 
 // RecordChange makes EffectiveSettings show the value that a setting has in the reloaded

@@ -56,13 +56,14 @@ type groupSettings struct {
 // ReadGroupMapping returns the configured source of users' groups, and how long to cache
 // them.
 func ReadGroupMapping(conf *site.Conf) (usergroups.GroupSource, usergroups.GroupCacheTTL, error) {
-	var s groupSettings
-	err := serverBindings.Fill(conf, &s)
+	var settings groupSettings
+	err := serverBindings.Fill(conf, &settings)
 	if err != nil {
-		return nil, s.ttl, err
+		return nil, settings.ttl, err
 	}
-	source, err := s.newGroupMapping(conf)
-	return usergroups.StaticGroups{Table: s.static, Next: source}, s.ttl, err
+
+	source, err := settings.newGroupMapping(conf)
+	return usergroups.StaticGroups{Table: settings.static, Next: source}, settings.ttl, err
 }
 
 // CachedGroupMapping returns a function that looks up a user's groups and caches the results. The
@@ -88,9 +89,11 @@ func (s *groupSettings) newCompositeGroupMapping(conf *site.Conf) (usergroups.Gr
 	if len(s.providers) == 0 {
 		return nil, fmt.Errorf("%s.providers is not set: CompositeGroupsMapping needs it", GroupMappingKey)
 	}
+
 	composite := usergroups.CompositeGroups{Combined: s.combined}
 	for _, name := range s.providers {
-		source, err := newProviderGroupMapping(conf.WithKeyPrefixRemapped(providerPrefix+name, GroupMappingKey))
+		providerConf := conf.WithKeyPrefixRemapped(providerPrefix+name, GroupMappingKey)
+		source, err := newProviderGroupMapping(providerConf)
 		if err != nil {
 			return nil, fmt.Errorf("%s%s: %w", providerPrefix, name, err)
 		}
@@ -102,15 +105,15 @@ func (s *groupSettings) newCompositeGroupMapping(conf *site.Conf) (usergroups.Gr
 // newProviderGroupMapping returns the user-to-groups mapping for one provider of Hadoop's
 // CompositeGroupsMapping.
 func newProviderGroupMapping(conf *site.Conf) (usergroups.GroupSource, error) {
-	var s groupSettings
-	err := serverBindings.Fill(conf, &s)
+	var settings groupSettings
+	err := serverBindings.Fill(conf, &settings)
 	if err != nil {
 		return nil, err
 	}
-	if s.kind == compositeMapping {
+	if settings.kind == compositeMapping {
 		return nil, fmt.Errorf("want the class of this provider of %s.providers", GroupMappingKey)
 	}
-	return s.newGroupMapping(conf)
+	return settings.newGroupMapping(conf)
 }
 
 func (s *groupSettings) newLDAPGroupMapping(conf *site.Conf) (usergroups.GroupSource, error) {
@@ -121,7 +124,8 @@ func (s *groupSettings) newLDAPGroupMapping(conf *site.Conf) (usergroups.GroupSo
 	if err != nil {
 		return nil, err
 	}
-	own, err := readLDAPKeyStore(passwords, ldapPrefix+"ssl.keystore")
+
+	identity, err := readLDAPKeyStore(passwords, ldapPrefix+"ssl.keystore")
 	if err != nil {
 		return nil, err
 	}
@@ -129,15 +133,17 @@ func (s *groupSettings) newLDAPGroupMapping(conf *site.Conf) (usergroups.GroupSo
 	if err != nil {
 		return nil, err
 	}
-	stores, err := certs.Open(certs.Config{Identity: own, Trust: trust, ReadFile: os.ReadFile}, nil)
+	stores, err := certs.Open(certs.Config{Identity: identity, Trust: trust, ReadFile: os.ReadFile}, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w%s", err, passwords.describeSkippedProviders())
 	}
 	cfg.TLS = stores.ClientTLSConfig()
+
 	if s.kind == ruleBasedLDAPMapping {
 		rules := map[string]func(string) string{"to_lower": strings.ToLower, "to_upper": strings.ToUpper}
 		cfg.ConvertName = rules[strings.ToLower(s.conversion)]
 	}
+
 	source, err := usergroups.NewLDAPGroups(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("%s%w", ldapPrefix, err)
@@ -146,6 +152,7 @@ func (s *groupSettings) newLDAPGroupMapping(conf *site.Conf) (usergroups.GroupSo
 }
 
 func (s *groupSettings) readLDAPBindUsers(passwords *passwordSource) ([]usergroups.BindUser, error) {
+	// Each account in bind.users has its own settings. Without that list, there is one account.
 	prefixes := []string{ldapPrefix}
 	if len(s.bindUsers) > 0 {
 		prefixes = nil
@@ -153,6 +160,7 @@ func (s *groupSettings) readLDAPBindUsers(passwords *passwordSource) ([]usergrou
 	for _, name := range s.bindUsers {
 		prefixes = append(prefixes, ldapPrefix+"bind.users."+name+".")
 	}
+
 	var users []usergroups.BindUser
 	for _, prefix := range prefixes {
 		user := usergroups.BindUser{DN: lookUpTrimmedSetting(passwords.conf, prefix+"bind.user")}
@@ -167,6 +175,7 @@ func (s *groupSettings) readLDAPBindUsers(passwords *passwordSource) ([]usergrou
 		if err != nil {
 			return nil, err
 		}
+
 		// Reject a missing password: Hadoop would bind to LDAP anonymously and might miss some
 		// groups.
 		if user.Password == "" && (user.DN != "" || len(s.bindUsers) > 0) {
@@ -192,24 +201,28 @@ func readLDAPKeyStore(passwords *passwordSource, key string) (certs.File, error)
 // has no effect, or "" if the key is used. It returns false if that is unknown, in which case the
 // caller applies the general checks for unused keys.
 func (c *Conf) unusedGroupMappingKeyWarning(key string) (string, bool) {
-	var s groupSettings
-	if !strings.HasPrefix(key, GroupMappingKey+".") || !c.isServer() || serverBindings.Fill(c.Conf, &s) != nil {
+	var settings groupSettings
+	if !strings.HasPrefix(key, GroupMappingKey+".") || !c.isServer() ||
+		serverBindings.Fill(c.Conf, &settings) != nil {
 		return "", false
 	}
+
+	// A provider's setting is checked under the name that it has without the provider's prefix.
 	rest, ofProvider := strings.CutPrefix(key, providerPrefix)
 	if ofProvider {
-		i := slices.IndexFunc(s.providers, func(name string) bool {
+		i := slices.IndexFunc(settings.providers, func(name string) bool {
 			return strings.HasPrefix(rest+".", name+".")
 		})
-		if i < 0 || s.kind != compositeMapping {
+		if i < 0 || settings.kind != compositeMapping {
 			return "has no effect: no CompositeGroupsMapping lists this provider", true
 		}
-		key = GroupMappingKey + rest[len(s.providers[i]):]
+		key = GroupMappingKey + rest[len(settings.providers[i]):]
 	}
+
 	switch {
 	case findKeyDefinition(key) == nil && !strings.HasPrefix(key, ldapPrefix+"bind.users."):
 		return "", false
-	case s.kind == systemMapping || s.kind == nullMapping:
+	case settings.kind == systemMapping || settings.kind == nullMapping:
 		return "has no effect with this " + GroupMappingKey, true
 	}
 	return "", true

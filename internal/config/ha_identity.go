@@ -35,24 +35,26 @@ func (h HAIdentity) IsStandalone() bool { return len(h.AllIDs) < 2 }
 // resolveHAIdentity determines this NameNode's nameservice and ID by HDFS's rules, and applies the
 // settings named KEY.NAMESERVICE[.ID].
 func (c *Conf) resolveHAIdentity() error {
-	me := &c.self
-	me.Service = c.DefaultNameservice()
-	if me.Service == "" {
+	self := &c.self
+	self.Service = c.DefaultNameservice()
+	if self.Service == "" {
 		return c.rejectHASettingsIfStandalone()
 	}
-	me.AllIDs = c.NameNodeIDs(me.Service)
+
+	self.AllIDs = c.NameNodeIDs(self.Service)
 	if err := c.resolveNameNodeID(); err != nil {
 		return err
 	}
-	suffixes := []string{"." + me.Service}
-	if me.ID != "" {
-		suffixes = []string{"." + me.Service + "." + me.ID, "." + me.Service}
+
+	suffixes := []string{"." + self.Service}
+	if self.ID != "" {
+		suffixes = []string{"." + self.Service + "." + self.ID, "." + self.Service}
 	}
-	own, err := c.Conf.ResolvePerNodeKeys(suffixes...)
+	resolved, err := c.Conf.ResolvePerNodeKeys(suffixes...)
 	if err != nil {
 		return err
 	}
-	c.Conf = own
+	c.Conf = resolved
 	return c.rejectHASettingsIfStandalone()
 }
 
@@ -62,10 +64,12 @@ func (c *Conf) DefaultNameservice() string {
 	if id := c.String("dfs.nameservice.id"); id != "" {
 		return id
 	}
+
 	services := c.DataNodeNameservices()
 	if len(services) == 1 {
 		return services[0]
 	}
+
 	_, authority, _ := strings.Cut(c.DefaultFS(), "://")
 	authority, _, _ = strings.Cut(authority, "/")
 	if c.isNameservice(authority) {
@@ -77,41 +81,43 @@ func (c *Conf) DefaultNameservice() string {
 // resolveNameNodeID sets this NameNode's ID from dfs.ha.namenode.id. If that is unset, it picks the
 // NameNode whose RPC address is on this machine.
 func (c *Conf) resolveNameNodeID() error {
-	me := &c.self
-	list := "dfs.ha.namenodes." + me.Service
+	self := &c.self
+	listKey := "dfs.ha.namenodes." + self.Service
 	if id := c.String("dfs.ha.namenode.id"); id != "" {
-		if id == JournalNodeID && !me.IsStandalone() {
-			me.ID = id
+		if id == JournalNodeID && !self.IsStandalone() {
+			self.ID = id
 			return nil
 		}
-		if !slices.Contains(me.AllIDs, id) {
-			return fmt.Errorf("dfs.ha.namenode.id: %s is not in %s, which has %s", id, list, cmp.Or(strings.Join(me.AllIDs, ", "), "nothing"))
+		if !slices.Contains(self.AllIDs, id) {
+			return fmt.Errorf("dfs.ha.namenode.id: %s is not in %s, which has %s",
+				id, listKey, cmp.Or(strings.Join(self.AllIDs, ", "), "nothing"))
 		}
-		me.ID = id
+		self.ID = id
 		return nil
 	}
-	if me.IsStandalone() {
-		me.ID = strings.Join(me.AllIDs, "")
+
+	if self.IsStandalone() {
+		self.ID = strings.Join(self.AllIDs, "")
 		return nil
 	}
+
 	var local []string
-	for _, id := range me.AllIDs {
-		if addr, _ := c.Lookup("dfs.namenode.rpc-address." + me.Service + "." + id); IsLocalAddress(addr) {
+	for _, id := range self.AllIDs {
+		addr, _ := c.Lookup("dfs.namenode.rpc-address." + self.Service + "." + id)
+		if IsLocalAddress(addr) {
 			local = append(local, id)
 		}
 	}
 	switch len(local) {
 	case 0:
-		return fmt.Errorf(
-			"%s: none of %s has its dfs.namenode.rpc-address on this machine: set dfs.ha.namenode.id to select this NameNode",
-			list,
-			strings.Join(me.AllIDs, ", "),
-		)
+		return fmt.Errorf("%s: none of %s has its dfs.namenode.rpc-address on this machine: "+
+			"set dfs.ha.namenode.id to select this NameNode", listKey, strings.Join(self.AllIDs, ", "))
 	case 1:
-		me.ID = local[0]
+		self.ID = local[0]
 		return nil
 	}
-	return fmt.Errorf("%s: %s are all on this machine: set dfs.ha.namenode.id to select this NameNode", list, strings.Join(local, ", "))
+	return fmt.Errorf("%s: %s are all on this machine: set dfs.ha.namenode.id to select this NameNode",
+		listKey, strings.Join(local, ", "))
 }
 
 // rejectHASettingsIfStandalone returns an error if a standalone NameNode has HA settings.
@@ -119,6 +125,7 @@ func (c *Conf) rejectHASettingsIfStandalone() error {
 	if !c.self.IsStandalone() {
 		return nil
 	}
+
 	const reason = "this cluster has only one NameNode: list the others in dfs.ha.namenodes.NAME"
 	if c.Bool("dfs.ha.automatic-failover.enabled") {
 		return errors.New("dfs.ha.automatic-failover.enabled is true, but " + reason)
@@ -137,6 +144,7 @@ func LookupIPs(host string) []net.IP {
 	if ip := net.ParseIP(host); ip != nil {
 		return []net.IP{ip}
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), DNSTimeout)
 	defer cancel()
 	found, err := net.DefaultResolver.LookupIP(ctx, "ip", host)
@@ -152,15 +160,16 @@ func IsLocalAddress(addr string) bool {
 	if err != nil {
 		return false
 	}
-	own, err := net.InterfaceAddrs()
+	interfaceAddrs, err := net.InterfaceAddrs()
 	if err != nil {
 		return false
 	}
+
 	return slices.ContainsFunc(LookupIPs(host), func(ip net.IP) bool {
-		return ip.IsLoopback() || ip.IsUnspecified() ||
-			slices.ContainsFunc(own, func(a net.Addr) bool {
-				n, ok := a.(*net.IPNet)
-				return ok && n.IP.Equal(ip)
-			})
+		hasIP := func(a net.Addr) bool {
+			network, ok := a.(*net.IPNet)
+			return ok && network.IP.Equal(ip)
+		}
+		return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(interfaceAddrs, hasIP)
 	})
 }

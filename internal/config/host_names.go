@@ -13,8 +13,10 @@ import (
 
 // hostKeys are the settings whose addresses may contain names of this machine.
 var hostKeys = []string{
-	"dfs.namenode.http-address", "dfs.namenode.http-bind-host", "dfs.namenode.rpc-address", "dfs.namenode.rpc-bind-host", "fs.defaultFS",
-	"dfs.namenode.servicerpc-address", "dfs.datanode.http.address", "dfs.datanode.address", "dfs.datanode.ipc.address", "dfs.datanode.hostname",
+	"dfs.namenode.http-address", "dfs.namenode.http-bind-host",
+	"dfs.namenode.rpc-address", "dfs.namenode.rpc-bind-host", "fs.defaultFS",
+	"dfs.namenode.servicerpc-address", "dfs.datanode.http.address",
+	"dfs.datanode.address", "dfs.datanode.ipc.address", "dfs.datanode.hostname",
 	"dfs.namenode.https-address", "dfs.namenode.https-bind-host", "dfs.datanode.https.address",
 }
 
@@ -26,6 +28,7 @@ func (c *Conf) AllowedHTTPHosts() []string {
 	if c.env("KUBERNETES_SERVICE_HOST") != "" {
 		hosts = append(hosts, web.KubernetesServices)
 	}
+
 	for _, key := range hostKeys {
 		if !c.IsSet(key) {
 			continue
@@ -34,18 +37,20 @@ func (c *Conf) AllowedHTTPHosts() []string {
 		if _, rest, ok := strings.Cut(addr, "://"); ok {
 			addr, _, _ = strings.Cut(rest, "/")
 		}
-		if h, _, err := net.SplitHostPort(addr); err == nil {
-			addr = h
+		if host, _, err := net.SplitHostPort(addr); err == nil {
+			addr = host
 		}
 		if addr != "" {
 			hosts = append(hosts, addr)
 		}
 	}
+
 	name, err := os.Hostname()
 	if err != nil {
 		return hosts
 	}
 	hosts = append(hosts, name)
+
 	// An unresponsive DNS server must not block startup.
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()

@@ -17,9 +17,17 @@ import (
 )
 
 // kerberosHTTPKeys are the HTTP authentication settings that have no effect without Kerberos.
-var kerberosHTTPKeys = []string{"dfs.cluster.administrators", "dfs.web.authentication.kerberos.principal", "dfs.web.authentication.kerberos.keytab",
-	"hadoop.http.authentication.kerberos.principal", "hadoop.http.authentication.kerberos.keytab", "hadoop.http.authentication.kerberos.endpoint.whitelist",
-	"hadoop.http.authentication.signature.secret.file", "hadoop.http.authentication.token.validity", "hadoop.http.authentication.cookie.domain"}
+var kerberosHTTPKeys = []string{
+	"dfs.cluster.administrators",
+	"dfs.web.authentication.kerberos.principal",
+	"dfs.web.authentication.kerberos.keytab",
+	"hadoop.http.authentication.kerberos.principal",
+	"hadoop.http.authentication.kerberos.keytab",
+	"hadoop.http.authentication.kerberos.endpoint.whitelist",
+	"hadoop.http.authentication.signature.secret.file",
+	"hadoop.http.authentication.token.validity",
+	"hadoop.http.authentication.cookie.domain",
+}
 
 // HTTPAuthKeys holds the names of a server's own settings for its HTTP Kerberos principal and
 // keytab. They override the hadoop.http.authentication.* settings.
@@ -27,35 +35,41 @@ type HTTPAuthKeys struct{ Principal, Keytab string }
 
 // HTTPAuthOptions returns the options for SPNEGO authentication on a server's HTTP ports. keytab is
 // the server's own keytab, or "", and is used if no HTTP keytab is configured.
-func (c *Conf) HTTPAuthOptions(serverKeys HTTPAuthKeys, keytab string) (o signin.Options, err error) {
-	r, err := c.realm()
-	if err = cmp.Or(err, c.checkHTTPAuthSettings(), serverBindings.Fill(c.Conf, &o)); err != nil {
-		return o, err
+func (c *Conf) HTTPAuthOptions(serverKeys HTTPAuthKeys, keytab string) (opts signin.Options, err error) {
+	krb5, err := c.realm()
+	if err = cmp.Or(err, c.checkHTTPAuthSettings(), serverBindings.Fill(c.Conf, &opts)); err != nil {
+		return opts, err
 	}
-	admins, _ := c.Lookup("dfs.cluster.administrators") // don't trim: in an ACL, a leading space means an empty user list
-	list := authorize.ParseAccessList(admins)
-	o.IsAdmin = func(user string, groups func(string) ([]string, error)) (bool, error) {
-		return list.Contains(user, groups)
+
+	// Do not trim the value: in an ACL, a leading space means an empty user list.
+	admins, _ := c.Lookup("dfs.cluster.administrators")
+	adminACL := authorize.ParseAccessList(admins)
+	opts.IsAdmin = func(user string, groups func(string) ([]string, error)) (bool, error) {
+		return adminACL.Contains(user, groups)
 	}
-	o.ShortName = r.rules.ShortName
-	o.RestrictMetrics = c.Bool("hadoop.security.instrumentation.requires.admin")
-	o.Domain = c.String("hadoop.http.authentication.cookie.domain")
-	o.PublicPaths = c.List("hadoop.http.authentication.kerberos.endpoint.whitelist")
-	for _, path := range o.PublicPaths {
+	opts.ShortName = krb5.rules.ShortName
+	opts.RestrictMetrics = c.Bool("hadoop.security.instrumentation.requires.admin")
+	opts.Domain = c.String("hadoop.http.authentication.cookie.domain")
+
+	opts.PublicPaths = c.List("hadoop.http.authentication.kerberos.endpoint.whitelist")
+	for _, path := range opts.PublicPaths {
 		if err := signin.ValidatePublicPath(path); err != nil {
-			return o, fmt.Errorf("hadoop.http.authentication.kerberos.endpoint.whitelist: %w", err)
+			return opts, fmt.Errorf("hadoop.http.authentication.kerberos.endpoint.whitelist: %w", err)
 		}
 	}
-	if o.Secret, err = readCookieSecret(c.String("hadoop.http.authentication.signature.secret.file")); err != nil {
-		return o, fmt.Errorf("hadoop.http.authentication.signature.secret.file: %w", err)
+
+	opts.Secret, err = readCookieSecret(c.String("hadoop.http.authentication.signature.secret.file"))
+	if err != nil {
+		return opts, fmt.Errorf("hadoop.http.authentication.signature.secret.file: %w", err)
 	}
-	return o, c.configureSPNEGO(&o, r, serverKeys, keytab)
+	return opts, c.configureSPNEGO(&opts, krb5, serverKeys, keytab)
 }
 
-// configureSPNEGO loads the Kerberos keys of the HTTP principal. Without such keys the server still
-// starts, but rejects all Kerberos tickets over HTTP.
-func (c *Conf) configureSPNEGO(o *signin.Options, r realm, serverKeys HTTPAuthKeys, keytab string) error {
-	first := func(keys ...string) (key, value string) {
+// configureSPNEGO loads the Kerberos keys of the HTTP principal. If neither that principal nor its
+// keytab is configured and the server's own keytab lacks the keys, the server still starts, but
+// rejects all Kerberos tickets over HTTP.
+func (c *Conf) configureSPNEGO(opts *signin.Options, krb5 realm, serverKeys HTTPAuthKeys, keytab string) error {
+	firstSet := func(keys ...string) (key, value string) {
 		for _, key = range keys {
 			value, _ = c.Lookup(key)
 			if strings.TrimSpace(value) != "" {
@@ -64,8 +78,9 @@ func (c *Conf) configureSPNEGO(o *signin.Options, r realm, serverKeys HTTPAuthKe
 		}
 		return keys[0], ""
 	}
-	principalKey, principal := first(serverKeys.Principal, "hadoop.http.authentication.kerberos.principal")
-	fileKey, file := first(serverKeys.Keytab, "hadoop.http.authentication.kerberos.keytab")
+	principalKey, principal := firstSet(serverKeys.Principal, "hadoop.http.authentication.kerberos.principal")
+	fileKey, file := firstSet(serverKeys.Keytab, "hadoop.http.authentication.kerberos.keytab")
+
 	optional := principal == "" && file == "" && keytab != ""
 	if principal == "" || principal == "*" {
 		principal = "HTTP/*"
@@ -73,16 +88,19 @@ func (c *Conf) configureSPNEGO(o *signin.Options, r realm, serverKeys HTTPAuthKe
 	if !strings.HasPrefix(principal, "HTTP/") {
 		return fmt.Errorf("%s is %q, but clients ask for HTTP/HOST@REALM", principalKey, principal)
 	}
-	acceptor, err := kerberos.NewAcceptor(r.Config, principal, cmp.Or(file, keytab))
+
+	acceptor, err := kerberos.NewAcceptor(krb5.Config, principal, cmp.Or(file, keytab))
 	if err == nil {
-		o.Accept = acceptor.AcceptNegotiate
+		opts.Accept = acceptor.AcceptNegotiate
 		return nil
 	}
+
 	err = fmt.Errorf("%s must name a keytab with the keys of %s: %w", fileKey, principal, err)
 	if !optional {
 		return err
 	}
-	o.Accept, o.AcceptErr = func(string) (string, string, error) { return "", "", err }, err
+	opts.Accept = func(string) (string, string, error) { return "", "", err }
+	opts.AcceptErr = err
 	return nil
 }
 
@@ -100,8 +118,10 @@ func readCookieSecret(file string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if len(secret) < minCookieSecretLen {
-		return nil, fmt.Errorf("%s has %d bytes, and needs at least %d: head -c 32 /dev/urandom | base64 > %[1]s", file, len(secret), minCookieSecretLen)
+		return nil, fmt.Errorf("%s has %d bytes, and needs at least %d: "+
+			"head -c 32 /dev/urandom | base64 > %[1]s", file, len(secret), minCookieSecretLen)
 	}
 	return secret, nil
 }
@@ -109,20 +129,19 @@ func readCookieSecret(file string) ([]byte, error) {
 // checkHTTPAuthSettings fails if the settings ask for HTTP authentication that would not be
 // applied.
 func (c *Conf) checkHTTPAuthSettings() error {
-	const needs = "needs hadoop.security.authentication=kerberos: without that, the HTTP ports trust the user.name of each request"
+	const needs = "needs hadoop.security.authentication=kerberos: " +
+		"without that, the HTTP ports trust the user.name of each request"
+
 	var errs []error
 	switch kind := strings.ToLower(c.String("hadoop.http.authentication.type")); {
 	case kind == "kerberos" && !c.KerberosEnabled():
 		errs = append(errs, errors.New("hadoop.http.authentication.type=kerberos "+needs))
 	case kind != "" && kind != "simple" && kind != "kerberos":
-		errs = append(
-			errs,
-			fmt.Errorf(
-				"hadoop.http.authentication.type is %q: want simple or kerberos, because Redoubt can't load a class",
-				c.String("hadoop.http.authentication.type"),
-			),
-		)
+		errs = append(errs, fmt.Errorf(
+			"hadoop.http.authentication.type is %q: want simple or kerberos, because Redoubt can't load a class",
+			c.String("hadoop.http.authentication.type")))
 	}
+
 	if !c.KerberosEnabled() && c.Bool("hadoop.security.instrumentation.requires.admin") {
 		errs = append(errs, errors.New("hadoop.security.instrumentation.requires.admin=true "+needs))
 	}
@@ -139,6 +158,7 @@ func (c *Conf) spnegoAuthorizationHeader(host string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	header, err := login.NegotiateAuthHeader(HostNameForPrincipal(host))
 	if err != nil && net.ParseIP(host) != nil {
 		if header, retryErr := login.NegotiateAuthHeader(host); retryErr == nil {
@@ -154,6 +174,7 @@ func (c *Conf) WebUICredentials(authority string) (*signin.Credentials, error) {
 	if !c.KerberosEnabled() {
 		return nil, nil
 	}
+
 	creds := &signin.Credentials{Negotiate: c.spnegoAuthorizationHeader}
 	_, err := c.login()
 	if err != nil {
@@ -164,26 +185,35 @@ func (c *Conf) WebUICredentials(authority string) (*signin.Credentials, error) {
 
 // WebHDFSCredentials returns a client's delegation token for a WebHDFS URI, or else its Kerberos
 // ticket. Impersonation always uses the ticket. It returns nil without Kerberos.
-func (c *Conf) WebHDFSCredentials(scheme, authority string, impersonate bool) (creds *signin.Credentials, err error) {
+func (c *Conf) WebHDFSCredentials(
+	scheme, authority string, impersonate bool,
+) (creds *signin.Credentials, err error) {
 	if !c.KerberosEnabled() {
 		return nil, nil
 	}
-	creds = (&signin.Credentials{Negotiate: c.spnegoAuthorizationHeader})
+
+	creds = &signin.Credentials{Negotiate: c.spnegoAuthorizationHeader}
 	if impersonate {
 		return creds, nil
 	}
+
 	services := []string{"ha-" + scheme + ":" + authority, "ha-hdfs:" + authority}
-	if secure := scheme == "swebhdfs"; !c.isNameservice(authority) {
+	if !c.isNameservice(authority) {
+		secure := scheme == "swebhdfs"
 		_, port := httpAddressKeyAndDefaultPort(secure)
 		addr := WithDefaultPort(authority, port)
 		services = c.TokenServiceNames(addr)
-		if own, ok := strings.CutPrefix(c.DefaultFS(), "hdfs://"); ok { // the cluster's RPC delegation token is also valid for WebHDFS
-			own = strings.TrimSuffix(own, "/")
-			if pages, err := c.NameNodeHTTPAddresses(own, secure); err == nil && slices.Contains(pages, addr) {
-				services = append(services, c.TokenServiceNames(own)...)
+
+		// The cluster's RPC delegation token is also valid for WebHDFS.
+		if cluster, ok := strings.CutPrefix(c.DefaultFS(), "hdfs://"); ok {
+			cluster = strings.TrimSuffix(cluster, "/")
+			httpAddrs, err := c.NameNodeHTTPAddresses(cluster, secure)
+			if err == nil && slices.Contains(httpAddrs, addr) {
+				services = append(services, c.TokenServiceNames(cluster)...)
 			}
 		}
 	}
+
 	creds.Token, err = c.findDelegationToken(services)
 	return creds, err
 }
@@ -192,7 +222,9 @@ func (c *Conf) WebHDFSCredentials(scheme, authority string, impersonate bool) (c
 func (c *Conf) findDelegationToken(services []string) (*dfs.Token, error) {
 	tokens, err := c.LoadTokens()
 	for i, t := range tokens {
-		if (t.Kind == token.KindDelegation || t.Kind == token.KindWebHDFS || t.Kind == token.KindSWebHDFS) && slices.Contains(services, t.Service) {
+		isDelegation := t.Kind == token.KindDelegation || t.Kind == token.KindWebHDFS ||
+			t.Kind == token.KindSWebHDFS
+		if isDelegation && slices.Contains(services, t.Service) {
 			return &tokens[i], nil
 		}
 	}

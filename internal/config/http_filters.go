@@ -22,24 +22,27 @@ var builtInFilters = []string{
 	crossOriginInitializer,
 }
 
-// applyHTTPFilterSettings applies the settings of Hadoop's servlet filters to w.
-func (c *Conf) applyHTTPFilterSettings(w *node.WebConfig) error {
+// applyHTTPFilterSettings applies the settings of Hadoop's servlet filters to cfg.
+func (c *Conf) applyHTTPFilterSettings(cfg *node.WebConfig) error {
 	errs := []error{c.checkHTTPAuthSettings()}
 	for _, class := range c.List("hadoop.http.filter.initializers") {
 		if !slices.Contains(builtInFilters, class) {
-			errs = append(errs, fmt.Errorf("hadoop.http.filter.initializers: Redoubt can't load the filter %s", class))
+			errs = append(errs,
+				fmt.Errorf("hadoop.http.filter.initializers: Redoubt can't load the filter %s", class))
 		}
 	}
+
 	if key := "hadoop.http.staticuser.user"; c.IsSet(key) {
 		// Drop the group from a value in the deprecated form USER,GROUP.
-		w.StaticUser, _, _ = strings.Cut(c.String(key), ",")
+		cfg.StaticUser, _, _ = strings.Cut(c.String(key), ",")
 	}
+
 	if c.isCORSEnabled() {
-		w.CrossOrigin = &web.CrossOrigin{
+		cfg.CrossOrigin = &web.CrossOrigin{
 			Methods: c.List("hadoop.http.cross-origin.allowed-methods"),
 			Headers: c.List("hadoop.http.cross-origin.allowed-headers"),
 		}
-		errs = append(errs, serverBindings.Fill(c.Conf, w.CrossOrigin))
+		errs = append(errs, serverBindings.Fill(c.Conf, cfg.CrossOrigin))
 	}
 	return errors.Join(errs...)
 }
@@ -56,7 +59,8 @@ func (c *Conf) unusedHTTPFilterKeyWarning(key string) string {
 	switch {
 	case key == "hadoop.http.cross-origin.enabled" && c.Bool(key) && !c.isCORSEnabled():
 		return "has no effect unless hadoop.http.filter.initializers lists " + crossOriginInitializer
-	case key == "hadoop.http.authentication.type" && c.KerberosEnabled() && strings.EqualFold(c.String(key), "simple"),
+	case key == "hadoop.http.authentication.type" && c.KerberosEnabled() &&
+		strings.EqualFold(c.String(key), "simple"),
 		key == "hadoop.http.staticuser.user" && c.KerberosEnabled():
 		return "has no effect with Kerberos: every HTTP request must authenticate"
 	}

@@ -15,7 +15,11 @@ import (
 	"redoubt/internal/site"
 )
 
-var httpPolicies = map[string]node.Policy{"HTTP_ONLY": node.HTTPOnly, "HTTP_AND_HTTPS": node.HTTPAndHTTPS, "HTTPS_ONLY": node.HTTPSOnly}
+var httpPolicies = map[string]node.Policy{
+	"HTTP_ONLY":      node.HTTPOnly,
+	"HTTP_AND_HTTPS": node.HTTPAndHTTPS,
+	"HTTPS_ONLY":     node.HTTPSOnly,
+}
 
 // certReloadSettings holds the value of ssl.server.stores.reload.interval.
 type certReloadSettings struct{ interval time.Duration }
@@ -27,19 +31,18 @@ func (c *Conf) HTTPPolicy() node.Policy {
 
 // WebServerConfig returns a web server's HTTP policy, filters and certificates, given its HTTPS
 // address.
-func (c *Conf) WebServerConfig(httpsAddr string) (w node.WebConfig, err error) {
-	filterErr := c.applyHTTPFilterSettings(&w)
-	w.Policy = c.HTTPPolicy()
-	if w.Policy != node.HTTPOnly {
-		w.HTTPS = httpsAddr
-		w.Certs, err = c.ServerCertConfig()
+func (c *Conf) WebServerConfig(httpsAddr string) (cfg node.WebConfig, err error) {
+	filterErr := c.applyHTTPFilterSettings(&cfg)
+	cfg.Policy = c.HTTPPolicy()
+	if cfg.Policy != node.HTTPOnly {
+		cfg.HTTPS = httpsAddr
+		cfg.Certs, err = c.ServerCertConfig()
 	} else if c.needsClientCertificate() {
-		err = fmt.Errorf(
-			"dfs.client.https.need-auth or hadoop.ssl.require.client.cert requires client certificates, but dfs.http.policy is %s: set it to HTTPS_ONLY",
-			c.String("dfs.http.policy"),
-		)
+		err = fmt.Errorf("dfs.client.https.need-auth or hadoop.ssl.require.client.cert "+
+			"requires client certificates, but dfs.http.policy is %s: set it to HTTPS_ONLY",
+			c.String("dfs.http.policy"))
 	}
-	return w, errors.Join(filterErr, err)
+	return cfg, errors.Join(filterErr, err)
 }
 
 func (c *Conf) needsClientCertificate() bool {
@@ -52,6 +55,7 @@ func (c *Conf) ServerCertConfig() (certs.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
+
 	cfg.RequireClientCert = c.needsClientCertificate()
 	if !cfg.RequireClientCert {
 		cfg.Trust.Path = "" // the truststore is needed only to verify client certificates
@@ -60,11 +64,13 @@ func (c *Conf) ServerCertConfig() (certs.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
+
 	var reload certReloadSettings
 	if err := serverBindings.FillOne(ssl, "ssl.server.stores.reload.interval", &reload); err != nil {
 		return cfg, err
 	}
 	cfg.ReloadInterval = reload.interval
+
 	cfg.Suites, err = filterCipherSuites(ssl.List("ssl.server.exclude.cipher.list"), cfg.MaxVersion)
 	return cfg, err
 }
@@ -75,6 +81,7 @@ func (c *Conf) ClientTLSConfig() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if !c.needsClientCertificate() && c.String("redoubt.https.client.certificate") == "" {
 		cfg.Identity.Path = "" // skip the unneeded keystore, which clients often cannot read
 	}
@@ -82,6 +89,7 @@ func (c *Conf) ClientTLSConfig() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	source, err := certs.Open(cfg, nil)
 	if err != nil {
 		return nil, err
@@ -92,19 +100,43 @@ func (c *Conf) ClientTLSConfig() (*tls.Config, error) {
 // tlsKeys holds the names of a client's or a server's TLS settings.
 type tlsKeys struct {
 	prefix, resource string
-	own, trust       certFileKeys
+	identity, trust  certFileKeys
 	key, keyPassword string
 }
 
 var (
-	serverTLSKeys = tlsKeys{prefix: "ssl.server.", resource: "dfs.https.server.keystore.resource",
-		own:   certFileKeys{"redoubt.https.certificate", "ssl.server.keystore.location", "ssl.server.keystore.password"},
-		trust: certFileKeys{"redoubt.https.authorities", "ssl.server.truststore.location", "ssl.server.truststore.password"},
-		key:   "redoubt.https.key", keyPassword: "ssl.server.keystore.keypassword"}
-	clientTLSKeys = tlsKeys{prefix: "ssl.client.", resource: "dfs.client.https.keystore.resource",
-		own:   certFileKeys{"redoubt.https.client.certificate", "ssl.client.keystore.location", "ssl.client.keystore.password"},
-		trust: certFileKeys{"redoubt.https.authorities", "ssl.client.truststore.location", "ssl.client.truststore.password"},
-		key:   "redoubt.https.client.key", keyPassword: "ssl.client.keystore.keypassword"}
+	serverTLSKeys = tlsKeys{
+		prefix:   "ssl.server.",
+		resource: "dfs.https.server.keystore.resource",
+		identity: certFileKeys{
+			pem:      "redoubt.https.certificate",
+			store:    "ssl.server.keystore.location",
+			password: "ssl.server.keystore.password",
+		},
+		trust: certFileKeys{
+			pem:      "redoubt.https.authorities",
+			store:    "ssl.server.truststore.location",
+			password: "ssl.server.truststore.password",
+		},
+		key:         "redoubt.https.key",
+		keyPassword: "ssl.server.keystore.keypassword",
+	}
+	clientTLSKeys = tlsKeys{
+		prefix:   "ssl.client.",
+		resource: "dfs.client.https.keystore.resource",
+		identity: certFileKeys{
+			pem:      "redoubt.https.client.certificate",
+			store:    "ssl.client.keystore.location",
+			password: "ssl.client.keystore.password",
+		},
+		trust: certFileKeys{
+			pem:      "redoubt.https.authorities",
+			store:    "ssl.client.truststore.location",
+			password: "ssl.client.truststore.password",
+		},
+		key:         "redoubt.https.client.key",
+		keyPassword: "ssl.client.keystore.keypassword",
+	}
 )
 
 // certFileKeys holds the names of three TLS settings: a PEM file, a Java keystore to use if no PEM
@@ -117,17 +149,24 @@ func (c *Conf) loadCertConfig(keys tlsKeys) (cfg certs.Config, ssl *site.Conf, e
 	if ssl, err = c.WithKeysFromExtraFile(c.String(keys.resource), keys.prefix); err != nil {
 		return cfg, nil, fmt.Errorf("%s: %w", keys.resource, err)
 	}
-	file := func(k certFileKeys) certs.File {
-		if path := c.String(k.pem); path != "" {
-			return certs.File{Path: path, Setting: k.pem}
+
+	locate := func(names certFileKeys) certs.File {
+		if path := c.String(names.pem); path != "" {
+			return certs.File{Path: path, Setting: names.pem}
 		}
-		f := certs.File{Path: ssl.String(k.store), Setting: k.store}
-		if f.Path == "" {
-			f.Setting = k.pem + ", or " + k.store + " in " + c.String(keys.resource)
+		file := certs.File{Path: ssl.String(names.store), Setting: names.store}
+		if file.Path == "" {
+			file.Setting = names.pem + ", or " + names.store + " in " + c.String(keys.resource)
 		}
-		return f
+		return file
 	}
-	cfg = certs.Config{Identity: file(keys.own), Trust: file(keys.trust), Key: certs.File{Path: c.String(keys.key), Setting: keys.key}, ReadFile: os.ReadFile}
+
+	cfg = certs.Config{
+		Identity: locate(keys.identity),
+		Trust:    locate(keys.trust),
+		Key:      certs.File{Path: c.String(keys.key), Setting: keys.key},
+		ReadFile: os.ReadFile,
+	}
 	cfg.MinVersion, cfg.MaxVersion, err = parseTLSVersionRange(c.List("hadoop.ssl.enabled.protocols"))
 	return cfg, ssl, err
 }
@@ -140,16 +179,18 @@ func (c *Conf) readKeystorePasswords(cfg *certs.Config, keys tlsKeys, ssl *site.
 		return fmt.Errorf("%s: %w", keys.resource, err)
 	}
 	passwords := newPasswordSource(ssl, c.Conf)
-	for _, store := range []struct {
+
+	stores := []struct {
 		file     *certs.File
 		location string
 		key      string
 		password *string
 	}{
-		{&cfg.Identity, keys.own.store, keys.own.password, &cfg.Identity.Password},
-		{&cfg.Identity, keys.own.store, keys.keyPassword, &cfg.Key.Password},
+		{&cfg.Identity, keys.identity.store, keys.identity.password, &cfg.Identity.Password},
+		{&cfg.Identity, keys.identity.store, keys.keyPassword, &cfg.Key.Password},
 		{&cfg.Trust, keys.trust.store, keys.trust.password, &cfg.Trust.Password},
-	} {
+	}
+	for _, store := range stores {
 		if store.file.Path == "" || store.file.Setting != store.location {
 			continue // no password is needed for an unused keystore or a PEM file
 		}
@@ -158,7 +199,9 @@ func (c *Conf) readKeystorePasswords(cfg *certs.Config, keys tlsKeys, ssl *site.
 			return err
 		}
 	}
-	if cfg.Identity.Setting == keys.own.store && cfg.Identity.Password == "" {
+
+	// If a password is missing, let the error that names the setting list the skipped providers.
+	if cfg.Identity.Setting == keys.identity.store && cfg.Identity.Password == "" {
 		cfg.Identity.Setting += passwords.describeSkippedProviders()
 	}
 	if cfg.Trust.Setting == keys.trust.store && cfg.Trust.Password == "" {
@@ -175,7 +218,8 @@ func parseTLSVersionRange(names []string) (minVersion, maxVersion uint16, err er
 		}
 	}
 	if len(enabled) == 0 {
-		return 0, 0, fmt.Errorf("hadoop.ssl.enabled.protocols: %s: want TLSv1.2, TLSv1.3 or both", strings.Join(names, ","))
+		return 0, 0, fmt.Errorf("hadoop.ssl.enabled.protocols: %s: want TLSv1.2, TLSv1.3 or both",
+			strings.Join(names, ","))
 	}
 	return slices.Min(enabled), slices.Max(enabled), nil
 }
@@ -191,13 +235,15 @@ func filterCipherSuites(patterns []string, maxVersion uint16) (ids []uint16, err
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
+
 	ids = []uint16{}
-	for _, s := range tls.CipherSuites() {
+	for _, suite := range tls.CipherSuites() {
 		switch {
-		case !excluded.MatchString(s.Name):
-			ids = append(ids, s.ID)
-		case maxVersion == tls.VersionTLS13 && slices.Contains(s.SupportedVersions, tls.VersionTLS13):
-			return nil, fmt.Errorf("%s: TLS 1.3 requires %s: take the suite off the list, or TLSv1.3 out of hadoop.ssl.enabled.protocols", key, s.Name)
+		case !excluded.MatchString(suite.Name):
+			ids = append(ids, suite.ID)
+		case maxVersion == tls.VersionTLS13 && slices.Contains(suite.SupportedVersions, tls.VersionTLS13):
+			return nil, fmt.Errorf("%s: TLS 1.3 requires %s: "+
+				"take the suite off the list, or TLSv1.3 out of hadoop.ssl.enabled.protocols", key, suite.Name)
 		}
 	}
 	return ids, nil

@@ -28,34 +28,41 @@ type IgnoredKeyIndex struct {
 
 // IgnoredKeys returns the index of ignored Hadoop settings, which it parses on first use.
 var IgnoredKeys = sync.OnceValue(func() *IgnoredKeyIndex {
-	k := &IgnoredKeyIndex{
-		Keys: map[string][]string{}, Topics: map[string]string{}, reason: map[string]string{},
-		prefixes: map[string]string{}, currentNames: map[string]string{},
+	index := &IgnoredKeyIndex{
+		Keys:         map[string][]string{},
+		Topics:       map[string]string{},
+		reason:       map[string]string{},
+		prefixes:     map[string]string{},
+		currentNames: map[string]string{},
 	}
+
 	section := ""
 	for line := range strings.Lines(ignoredKeysText) {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
 		}
+
 		if line[0] == '[' {
 			var topic string
 			topic, section, _ = strings.Cut(strings.Trim(line, "[]"), ": ")
-			k.Topics[section] = topic
-			k.Reasons = append(k.Reasons, section)
+			index.Topics[section] = topic
+			index.Reasons = append(index.Reasons, section)
 			continue
 		}
-		if old, now, ok := strings.Cut(line, " = "); ok {
-			line, k.currentNames[old] = old, now
+
+		if old, current, ok := strings.Cut(line, " = "); ok {
+			index.currentNames[old] = current
+			line = old
 		}
-		k.Keys[section] = append(k.Keys[section], line)
+		index.Keys[section] = append(index.Keys[section], line)
 		if prefix, ok := strings.CutSuffix(line, "*"); ok {
-			k.prefixes[prefix] = section
+			index.prefixes[prefix] = section
 		} else {
-			k.reason[line] = section
+			index.reason[line] = section
 		}
 	}
-	return k
+	return index
 })
 
 // ReasonIgnored returns why a Hadoop setting is ignored, and reports whether key is in the index.
@@ -63,11 +70,14 @@ func (k *IgnoredKeyIndex) ReasonIgnored(key string) (string, bool) {
 	if reason, ok := k.reason[key]; ok {
 		return reason, true
 	}
-	if rest, ok := strings.CutPrefix(key, "ipc."); ok { // per-port keys look like ipc.8020.backoff.enable
+
+	// Per-port keys look like ipc.8020.backoff.enable.
+	if rest, ok := strings.CutPrefix(key, "ipc."); ok {
 		if port, rest, ok := strings.Cut(rest, "."); ok && strings.Trim(port, "0123456789") == "" {
 			return k.ReasonIgnored("ipc.[port_number]." + rest)
 		}
 	}
+
 	for prefix, reason := range k.prefixes {
 		if strings.HasPrefix(key, prefix) {
 			return reason, true
@@ -82,11 +92,15 @@ func suggestSimilarKey(key string) string {
 	best, bestDistance := "", min(3, len(key)/4)+1
 	try := func(names ...string) {
 		for _, name := range names {
-			if d := EditDistance(key, name, bestDistance); d < bestDistance || d == bestDistance && best != "" && name < best {
-				best, bestDistance = name, d
+			distance := EditDistance(key, name, bestDistance)
+			// Break ties by name, so that the result does not depend on the order of a map.
+			winsTie := distance == bestDistance && best != "" && name < best
+			if distance < bestDistance || winsTie {
+				best, bestDistance = name, distance
 			}
 		}
 	}
+
 	for _, k := range Table() {
 		try(k.Name)
 		try(k.Deprecated...)
@@ -110,10 +124,11 @@ func CurrentKeyName(key string) string {
 
 // ClosestMatch returns the candidate most similar to a misspelled word, or "" if none is close.
 func ClosestMatch(word string, candidates []string) string {
-	best, least := "", min(3, 1+len(word)/4)+1
-	for _, w := range candidates {
-		if d := EditDistance(strings.ToLower(word), strings.ToLower(w), least); d < least && d < len(w) {
-			best, least = w, d
+	best, bestDistance := "", min(3, 1+len(word)/4)+1
+	for _, candidate := range candidates {
+		distance := EditDistance(strings.ToLower(word), strings.ToLower(candidate), bestDistance)
+		if distance < bestDistance && distance < len(candidate) {
+			best, bestDistance = candidate, distance
 		}
 	}
 	return best
@@ -125,10 +140,13 @@ func EditDistance(a, b string, limit int) int {
 	if len(a)-len(b) > limit || len(b)-len(a) > limit {
 		return limit + 1
 	}
-	var before, last, row []int
+
+	// row[j] is the distance between a[:i] and b[:j]. last and beforeLast are the two earlier rows.
+	var beforeLast, last, row []int
 	for j := 0; j <= len(b); j++ {
 		last = append(last, j)
 	}
+
 	for i := 1; i <= len(a); i++ {
 		row = append(row[:0:0], i)
 		for j := 1; j <= len(b); j++ {
@@ -136,13 +154,13 @@ func EditDistance(a, b string, limit int) int {
 			if a[i-1] == b[j-1] {
 				cost = 0
 			}
-			d := min(last[j]+1, row[j-1]+1, last[j-1]+cost)
+			distance := min(last[j]+1, row[j-1]+1, last[j-1]+cost)
 			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				d = min(d, before[j-2]+1)
+				distance = min(distance, beforeLast[j-2]+1)
 			}
-			row = append(row, d)
+			row = append(row, distance)
 		}
-		before, last = last, row
+		beforeLast, last = last, row
 	}
 	return last[len(b)]
 }

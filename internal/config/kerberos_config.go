@@ -28,15 +28,15 @@ type realm struct {
 	rules *kerberos.Rules
 }
 
-func (c *Conf) readKerberosRealm() (r realm, err error) {
+func (c *Conf) readKerberosRealm() (krb5 realm, err error) {
 	file := cmp.Or(c.String("redoubt.kerberos.conf"), c.readJavaProperties()["java.security.krb5.conf"])
-	if r.Config, err = kerberos.ReadConfig(file); err != nil {
-		return r, fmt.Errorf("hadoop.security.authentication is kerberos: %w", err)
+	if krb5.Config, err = kerberos.ReadConfig(file); err != nil {
+		return krb5, fmt.Errorf("hadoop.security.authentication is kerberos: %w", err)
 	}
-	if r.rules, err = kerberos.ParseRules(c.String("hadoop.security.auth_to_local"), r.Realm()); err != nil {
-		return r, fmt.Errorf("hadoop.security.auth_to_local: %w", err)
+	if krb5.rules, err = kerberos.ParseRules(c.String("hadoop.security.auth_to_local"), krb5.Realm()); err != nil {
+		return krb5, fmt.Errorf("hadoop.security.auth_to_local: %w", err)
 	}
-	return r, nil
+	return krb5, nil
 }
 
 // secretFileKeys are the settings that name secret files, such as keytabs, which must be private.
@@ -53,11 +53,13 @@ func (c *Conf) KerberosWarnings() []string {
 	if !c.KerberosEnabled() {
 		return nil
 	}
+
 	var warnings []string
-	r, err := c.realm()
+	krb5, err := c.realm()
 	if err == nil { // errors in the Kerberos configuration are reported at server startup
-		warnings = slices.Clone(r.Warnings)
+		warnings = slices.Clone(krb5.Warnings)
 	}
+
 	for _, key := range secretFileKeys {
 		file := c.trimmedSettingValue(key)
 		if kerberos.IsWorldReadable(file) {
@@ -81,12 +83,17 @@ func (c *Conf) readKerberosIdentity(principalKey, keytabKey, host string) (id ke
 	if id.realm, err = c.realm(); err != nil {
 		return id, err
 	}
+
 	id.keytab, id.principal = keytabKey, id.WithDefaultRealm(c.String(principalKey))
-	if service, instance := kerberos.ServiceAndHost(id.principal); service == "" || instance == "" {
-		return id, fmt.Errorf("%s is %q: with Kerberos it must be SERVICE/HOST@REALM, such as hdfs/_HOST@%s", principalKey, c.String(principalKey), id.Realm())
-	} else if instance == "_HOST" {
+	service, instance := kerberos.ServiceAndHost(id.principal)
+	if service == "" || instance == "" {
+		return id, fmt.Errorf("%s is %q: with Kerberos it must be SERVICE/HOST@REALM, such as hdfs/_HOST@%s",
+			principalKey, c.String(principalKey), id.Realm())
+	}
+	if instance == "_HOST" {
 		id.principal = kerberos.ReplaceHostPlaceholder(id.principal, HostNameForPrincipal(host))
 	}
+
 	if id.user, err = id.rules.ShortName(id.principal); err != nil {
 		return id, fmt.Errorf("%s: hadoop.security.auth_to_local maps it to no user: %w", principalKey, err)
 	}
@@ -104,10 +111,12 @@ func HostNameForPrincipal(host string) string {
 		// An error here shows up later, when the principal is not found in the keytab.
 		host, _ = os.Hostname()
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), DNSTimeout)
 	defer cancel()
 	for _, ip := range LookupIPs(host) {
-		if names, _ := net.DefaultResolver.LookupAddr(ctx, ip.String()); len(names) > 0 { // if the reverse lookup fails, try the next address
+		// If the reverse lookup fails, try the next address.
+		if names, _ := net.DefaultResolver.LookupAddr(ctx, ip.String()); len(names) > 0 {
 			return strings.TrimSuffix(names[0], ".")
 		}
 	}
@@ -119,46 +128,58 @@ func (c *Conf) nameNodeKerberosIdentity() (kerberosIdentity, error) {
 	const principal, keytab = "dfs.namenode.kerberos.principal", "dfs.namenode.keytab.file"
 	if c.self.ID == JournalNodeID {
 		if c.String("dfs.journalnode.kerberos.principal") != "" {
-			return c.readKerberosIdentity("dfs.journalnode.kerberos.principal", "dfs.journalnode.keytab.file", "")
+			return c.readKerberosIdentity("dfs.journalnode.kerberos.principal",
+				"dfs.journalnode.keytab.file", "")
 		}
 		return c.readKerberosIdentity(principal, keytab, "")
 	}
+
 	addr := c.String("dfs.namenode.rpc-address")
-	if list, err := c.DefaultFSNameNodeAddresses("dfs.namenode.rpc-address"); addr == "" && err == nil && len(list) == 1 {
-		addr = list[0]
+	defaults, err := c.DefaultFSNameNodeAddresses("dfs.namenode.rpc-address")
+	if addr == "" && err == nil && len(defaults) == 1 {
+		addr = defaults[0]
 	}
 	host, _, _ := net.SplitHostPort(WithDefaultPort(addr, DefaultRPCPort)) // an empty host means this machine
 	return c.readKerberosIdentity(principal, keytab, host)
 }
 
 // loadServerSecurity reads a keytab and returns the RPC, data transfer and HTTP security settings.
-func (c *Conf) loadServerSecurity(id kerberosIdentity) (s *node.Security, err error) {
-	s = &node.Security{
+func (c *Conf) loadServerSecurity(id kerberosIdentity) (sec *node.Security, err error) {
+	sec = &node.Security{
 		NameNodes: id.WithDefaultRealm(c.String("dfs.namenode.kerberos.principal")),
 		DataNodes: id.WithDefaultRealm(c.String("dfs.datanode.kerberos.principal")),
 		RPC:       hadooprpc.Auth{Rules: id.rules, Strict: c.Bool("redoubt.rpc.protection.strict")},
 	}
-	if s.DataNodes == "" {
-		return nil, errors.New("dfs.datanode.kerberos.principal is not set: with Kerberos, servers identify the DataNodes by it")
+	if sec.DataNodes == "" {
+		return nil, errors.New("dfs.datanode.kerberos.principal is not set: " +
+			"with Kerberos, servers identify the DataNodes by it")
 	}
-	if s.RPC.Levels, err = c.rpcProtectionLevels(); err != nil {
+
+	if sec.RPC.Levels, err = c.rpcProtectionLevels(); err != nil {
 		return nil, err
 	}
-	if s.Data, err = dfs.ParseProtection(c.List("dfs.data.transfer.protection")); err != nil {
+	if sec.Data, err = dfs.ParseProtection(c.List("dfs.data.transfer.protection")); err != nil {
 		return nil, fmt.Errorf("dfs.data.transfer.protection: %w", err)
 	}
-	key := id.keytab
-	if c.String(key) == "" {
-		return nil, fmt.Errorf("%s is not set: with Kerberos, a server needs a keytab for %s", key, id.principal)
+
+	keytabKey := id.keytab
+	if c.String(keytabKey) == "" {
+		return nil, fmt.Errorf("%s is not set: with Kerberos, a server needs a keytab for %s",
+			keytabKey, id.principal)
 	}
-	if s.RPC.Acceptor, err = kerberos.NewAcceptor(id.Config, id.principal, c.String(key)); err == nil {
-		s.Login, err = kerberos.LoginFromKeytab(id.Config, id.principal, c.String(key))
+	sec.RPC.Acceptor, err = kerberos.NewAcceptor(id.Config, id.principal, c.String(keytabKey))
+	if err == nil {
+		sec.Login, err = kerberos.LoginFromKeytab(id.Config, id.principal, c.String(keytabKey))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", key, err)
+		return nil, fmt.Errorf("%s: %w", keytabKey, err)
 	}
-	s.HTTP, err = c.HTTPAuthOptions(HTTPAuthKeys{"dfs.web.authentication.kerberos.principal", "dfs.web.authentication.kerberos.keytab"}, c.String(key))
-	return s, err
+
+	sec.HTTP, err = c.HTTPAuthOptions(HTTPAuthKeys{
+		Principal: "dfs.web.authentication.kerberos.principal",
+		Keytab:    "dfs.web.authentication.kerberos.keytab",
+	}, c.String(keytabKey))
+	return sec, err
 }
 
 // rpcProtectionLevels parses hadoop.rpc.protection. It returns an error if the allowed levels need
@@ -179,6 +200,7 @@ func (c *Conf) NameNodeSecurity() (*node.Security, error) {
 	if _, err := c.rpcProtectionLevels(); err != nil || !c.KerberosEnabled() {
 		return nil, err
 	}
+
 	id, err := c.nameNodeKerberosIdentity()
 	if err != nil {
 		return nil, err
@@ -188,17 +210,18 @@ func (c *Conf) NameNodeSecurity() (*node.Security, error) {
 
 // DataNodeSecurity returns a DataNode's authentication settings and the user that its principal
 // maps to. Without Kerberos it returns nil and "".
-func (c *Conf) DataNodeSecurity() (s *node.Security, user string, err error) {
+func (c *Conf) DataNodeSecurity() (sec *node.Security, user string, err error) {
 	if _, err := c.rpcProtectionLevels(); err != nil || !c.KerberosEnabled() {
 		return nil, "", err
 	}
+
 	id, err := c.readKerberosIdentity("dfs.datanode.kerberos.principal", "dfs.datanode.keytab.file",
 		c.String("dfs.datanode.hostname"))
 	if err != nil {
 		return nil, "", err
 	}
-	s, err = c.loadServerSecurity(id)
-	return s, id.user, err
+	sec, err = c.loadServerSecurity(id)
+	return sec, id.user, err
 }
 
 // NameNodeKerberosUser returns the user that the NameNode's principal maps to, and the rules that

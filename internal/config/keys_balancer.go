@@ -10,7 +10,8 @@ import (
 var balancerKeys = []site.Key{
 	{Name: "dfs.balancer.max-size-to-move", ReadBy: clients, Kind: site.Size, Min: 1,
 		Default: "10g",
-		Doc:     "maximum number of bytes that the balancer moves to or from a DataNode in one iteration, for each storage type"},
+		Doc: "maximum number of bytes that the balancer moves to or from a DataNode " +
+			"in one iteration, for each storage type"},
 	{Name: "dfs.balancer.getBlocks.size", ReadBy: clients, Kind: site.Size, Min: 1, Default: "2g",
 		Doc: "total size of the blocks that the balancer fetches from the NameNode per request"},
 	{Name: "dfs.balancer.getBlocks.min-block-size", ReadBy: clients, Kind: site.Size, Min: 1,

@@ -16,18 +16,21 @@ const (
 var httpsKeys = []site.Key{
 	{Name: "dfs.http.policy", ReadBy: allPrograms, Default: "HTTP_ONLY",
 		OneOf: allowedValues(httpPolicies),
-		Doc:   "whether the web console and WebHDFS use HTTP, HTTPS or both; with HTTPS_ONLY, fsck and -fetchImage also use HTTPS"},
+		Doc: "whether the web console and WebHDFS use HTTP, HTTPS or both; " +
+			"with HTTPS_ONLY, fsck and -fetchImage also use HTTPS"},
 	{Name: "dfs.namenode.https-address", ReadBy: allPrograms, PerNode: true,
 		Default: loopback + DefaultHTTPSPort, Deprecated: []string{"dfs.https.address"},
 		Doc: "NameNode's HTTPS address"},
 	{Name: "dfs.namenode.https-bind-host", ReadBy: nameNode, PerNode: true,
-		Doc: "address that the HTTPS server listens on, if it differs from dfs.namenode.https-address; 0.0.0.0: all"},
+		Doc: "address that the HTTPS server listens on, " +
+			"if it differs from dfs.namenode.https-address; 0.0.0.0: all"},
 	{Name: "dfs.datanode.https.address", ReadBy: dataNode, Default: loopback + DefaultDataHTTPSPort,
 		Doc: "DataNode's HTTPS address"},
 	{Name: "dfs.journalnode.https-address", ReadBy: nameNode, Default: loopback + "8481",
 		Doc: "JournalNode's HTTPS address"},
 	{Name: "dfs.journalnode.https-bind-host", ReadBy: nameNode,
-		Doc: "address that a JournalNode's HTTPS server listens on, if it differs from dfs.journalnode.https-address"},
+		Doc: "address that a JournalNode's HTTPS server listens on, " +
+			"if it differs from dfs.journalnode.https-address"},
 	{Name: "dfs.client.https.need-auth", ReadBy: allPrograms, Kind: site.Bool, Default: "false",
 		Deprecated: []string{"dfs.https.need.client.auth"},
 		Doc:        "HTTPS ports refuse clients without a certificate from a trusted authority"},
@@ -43,11 +46,13 @@ var httpsKeys = []site.Key{
 	{Name: "redoubt.https.key", ReadBy: allPrograms,
 		Doc: "PEM file with the key of redoubt.https.certificate; empty: the key is in the certificate's file"},
 	{Name: "redoubt.https.authorities", ReadBy: allPrograms,
-		Doc: "PEM file with the trusted CA certificates, instead of the trust stores of ssl-server.xml and ssl-client.xml"},
+		Doc: "PEM file with the trusted CA certificates, " +
+			"instead of the trust stores of ssl-server.xml and ssl-client.xml"},
 	{Name: "redoubt.https.client.certificate", ReadBy: allPrograms,
 		Doc: "PEM file with the certificate that a client presents, instead of ssl.client.keystore.location"},
 	{Name: "redoubt.https.client.key", ReadBy: allPrograms,
-		Doc: "PEM file with the key of redoubt.https.client.certificate; empty: the key is in the certificate's file"},
+		Doc: "PEM file with the key of redoubt.https.client.certificate; " +
+			"empty: the key is in the certificate's file"},
 	{Name: "dfs.https.server.keystore.resource", ReadBy: allPrograms, Default: "ssl-server.xml",
 		Deprecated: []string{"hadoop.ssl.server.conf"},
 		Doc:        "file with the ssl.server settings, in the configuration directory"},
@@ -68,9 +73,11 @@ var httpsKeys = []site.Key{
 		Doc: "cipher suites of TLS 1.2 that a server doesn't use: names or regular expressions"},
 	{Name: "ssl.server.stores.reload.interval", ReadBy: allPrograms, Kind: site.Duration,
 		Unit: time.Millisecond, Default: "10000",
-		Doc: "interval at which a server checks its key stores and PEM files for changes (ms); 0: read them only at startup"},
+		Doc: "interval at which a server checks its key stores and PEM files for changes (ms); " +
+			"0: read them only at startup"},
 	{Name: "ssl.client.keystore.location", ReadBy: clients,
-		Doc: "JKS or PKCS12 store with the key and certificate that a client presents with dfs.client.https.need-auth"},
+		Doc: "JKS or PKCS12 store with the key and certificate " +
+			"that a client presents with dfs.client.https.need-auth"},
 	{Name: "ssl.client.keystore.password", ReadBy: clients,
 		Doc: "password of ssl.client.keystore.location"},
 	{Name: "ssl.client.keystore.keypassword", ReadBy: clients,

@@ -10,23 +10,30 @@ import (
 var securityKeys = []site.Key{
 	{Name: "hadoop.security.authentication", ReadBy: allPrograms, Default: "simple",
 		OneOf: []string{"simple", "kerberos"},
-		Doc:   "with simple, servers trust the user name that a client sends; with kerberos, clients and servers authenticate each other"},
+		Doc: "with simple, servers trust the user name that a client sends; " +
+			"with kerberos, clients and servers authenticate each other"},
 	{Name: "hadoop.rpc.protection", ReadBy: allPrograms, Kind: site.List, Default: "authentication",
-		Doc: "allowed protection of RPCs with Kerberos: authentication, integrity (signed), privacy (encrypted), or a list of them"},
+		Doc: "allowed protection of RPCs with Kerberos: " +
+			"authentication, integrity (signed), privacy (encrypted), or a list of them"},
 	{Name: "redoubt.rpc.protection.strict", ReadBy: servers, Kind: site.Bool, Default: "false",
-		Doc: "refuse clients that negotiate integrity or privacy and then send unprotected requests, as colinmarc/hdfs does"},
+		Doc: "refuse clients that negotiate integrity or privacy and then send unprotected requests, " +
+			"as colinmarc/hdfs does"},
 	{Name: "redoubt.kerberos.conf", ReadBy: allPrograms,
 		Doc: "Kerberos configuration file; empty: the one in KRB5_CONFIG, or else /etc/krb5.conf"},
 	{Name: "hadoop.security.auth_to_local", ReadBy: allPrograms, Default: "DEFAULT",
-		Doc: "rules that map principals to users; DEFAULT takes the first component of the default realm's principals"},
+		Doc: "rules that map principals to users; " +
+			"DEFAULT takes the first component of the default realm's principals"},
 	{Name: "dfs.namenode.kerberos.principal", ReadBy: allPrograms, PerNode: true,
-		Doc: "principal of the NameNodes, such as nn/_HOST@EXAMPLE.COM; _HOST is each server's own host name. Its user is the superuser"},
+		Doc: "principal of the NameNodes, such as nn/_HOST@EXAMPLE.COM; " +
+			"_HOST is each server's own host name. Its user is the superuser"},
 	{Name: "dfs.namenode.kerberos.principal.pattern", ReadBy: clients,
-		Doc: "principals that a client accepts as NameNodes, with * for any text; empty: dfs.namenode.kerberos.principal, or any if that is empty too"},
+		Doc: "principals that a client accepts as NameNodes, with * for any text; " +
+			"empty: dfs.namenode.kerberos.principal, or any if that is empty too"},
 	{Name: "dfs.namenode.keytab.file", ReadBy: nameNode, PerNode: true,
 		Doc: "keytab of the NameNode's principal"},
 	{Name: "dfs.datanode.kerberos.principal", ReadBy: allPrograms,
-		Doc: "principal of the DataNodes, such as dn/_HOST@EXAMPLE.COM; no other principal may act as a DataNode"},
+		Doc: "principal of the DataNodes, such as dn/_HOST@EXAMPLE.COM; " +
+			"no other principal may act as a DataNode"},
 	{Name: "dfs.datanode.keytab.file", ReadBy: dataNode,
 		Doc: "keytab of the DataNode's principal"},
 	{Name: "dfs.journalnode.kerberos.principal", ReadBy: nameNode,

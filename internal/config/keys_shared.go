@@ -20,7 +20,8 @@ var sharedKeys = []site.Key{
 		Deprecated: []string{"dfs.federation.nameservices"},
 		Doc:        "names of the nameservices; dfs.ha.namenodes.NAME lists the NameNodes of the nameservice NAME"},
 	{Name: "dfs.internal.nameservices", ReadBy: allPrograms, Kind: site.List,
-		Doc: "nameservice of this cluster, if dfs.nameservices also lists other clusters; a DataNode serves only one"},
+		Doc: "nameservice of this cluster, if dfs.nameservices also lists other clusters; " +
+			"a DataNode serves only one"},
 	{Name: "dfs.nameservice.id", ReadBy: servers,
 		Deprecated: []string{"dfs.federation.nameservice.id"},
 		Doc:        "nameservice of this server, if dfs.nameservices lists several"},
@@ -50,7 +51,8 @@ var sharedKeys = []site.Key{
 		Doc:     "regular expressions that identify browsers by their User-Agent"},
 	{Name: "redoubt.ipc.maximum.buffered", ReadBy: servers, Kind: site.Size, Min: 1 << 20,
 		StructDefault: "512m",
-		Doc:           "memory for the large requests, responses and packets of all connections (bytes); when it is exhausted, further ones are refused"},
+		Doc: "memory for the large requests, responses and packets of all connections (bytes); " +
+			"when it is exhausted, further ones are refused"},
 
 	{Name: "dfs.replication", ReadBy: nameNodeAndClients, Kind: site.Int, Min: 1, Max: 32767,
 		StructDefault: "3",
@@ -95,16 +97,19 @@ var addressKeys = []site.Key{
 	{Name: "dfs.namenode.servicerpc-address", ReadBy: servers, PerNode: true,
 		Doc: "NameNode's RPC address for DataNodes, if it differs from the one for clients"},
 	{Name: "dfs.namenode.servicerpc-bind-host", ReadBy: nameNode, PerNode: true,
-		Doc: "address that the RPC server for DataNodes listens on, if it differs from dfs.namenode.servicerpc-address; 0.0.0.0: all"},
+		Doc: "address that the RPC server for DataNodes listens on, " +
+			"if it differs from dfs.namenode.servicerpc-address; 0.0.0.0: all"},
 	{Name: "redoubt.external.address", ReadBy: nameNode, PerNode: true,
-		Doc: "HOST:PORT of the external port, through which clients that cannot reach the DataNodes use the whole cluster; empty: none"},
+		Doc: "HOST:PORT of the external port, " +
+			"through which clients that cannot reach the DataNodes use the whole cluster; empty: none"},
 	{Name: "redoubt.external.public.address", ReadBy: nameNode, PerNode: true,
 		Doc: "HOST:PORT under which clients reach the external port; empty: localhost with the same port"},
 	{Name: "dfs.namenode.http-address", ReadBy: allPrograms, PerNode: true,
 		Default: loopback + DefaultHTTPPort, Deprecated: []string{"dfs.http.address"},
 		Doc: "NameNode's HTTP address"},
 	{Name: "dfs.namenode.http-bind-host", ReadBy: nameNode, PerNode: true,
-		Doc: "address that the HTTP server listens on, if it differs from dfs.namenode.http-address; 0.0.0.0: all"},
+		Doc: "address that the HTTP server listens on, " +
+			"if it differs from dfs.namenode.http-address; 0.0.0.0: all"},
 }
 
 // clientKeys are the settings that only the shell and its client read.
@@ -139,16 +144,20 @@ var clientKeys = []site.Key{
 		Doc: "continue a write, even with a single DataNode, if no replacement can be found"},
 	{Name: "dfs.client.block.write.replace-datanode-on-failure.min-replication", ReadBy: allPrograms,
 		Kind: site.Int, Max: 32767, StructDefault: "0",
-		Doc: "fewest DataNodes with which a write continues if no replacement can be found; 0 leaves it to the policy"},
+		Doc: "fewest DataNodes with which a write continues if no replacement can be found; " +
+			"0 leaves it to the policy"},
 	{
 		Name:    "dfs.client.failover.proxy.provider",
 		ReadBy:  clients,
 		PerNode: true,
-		Doc:     "how a client finds the active NameNode; append .NAMESERVICE to the key. RequestHedgingProxyProvider tries all NameNodes concurrently, and other classes try one at a time. ObserverReadProxyProvider also sends reads to observers",
+		Doc: "how a client finds the active NameNode; append .NAMESERVICE to the key. " +
+			"RequestHedgingProxyProvider tries all NameNodes concurrently, " +
+			"and other classes try one at a time. ObserverReadProxyProvider also sends reads to observers",
 	},
 	{Name: "dfs.client.failover.observer.auto-msync-period", ReadBy: clients, PerNode: true,
 		Kind: site.Duration, Unit: time.Millisecond, Min: -1, Max: 1 << 31,
-		Doc: "maximum staleness of reads from an observer (ms); append .NAMESERVICE to the key; 0: never stale; -1: no limit"},
+		Doc: "maximum staleness of reads from an observer (ms); append .NAMESERVICE to the key; " +
+			"0: never stale; -1: no limit"},
 	{Name: "dfs.client.failover.random.order", ReadBy: clients, Kind: site.Bool, Default: "false",
 		Doc: "try the NameNodes of a nameservice in random order"},
 	{Name: "dfs.client.retry.policy.enabled", ReadBy: clients, Kind: site.Bool, Default: "false",

@@ -17,7 +17,8 @@ const (
 // shortCircuitKeys are the settings for reads from a DataNode on the client's machine.
 var shortCircuitKeys = []site.Key{
 	{Name: shortCircuitKey, ReadBy: dataNodeAndClients, Kind: site.Bool, StructDefault: "false",
-		Doc: "clients on a DataNode's machine read its replica files directly; set it for both, with dfs.domain.socket.path"},
+		Doc: "clients on a DataNode's machine read its replica files directly; " +
+			"set it for both, with dfs.domain.socket.path"},
 	{Name: socketPathKey, ReadBy: dataNodeAndClients,
 		Doc: "the DataNode's Unix domain socket; _PORT stands for its data transfer port"},
 	{Name: socketTrafficKey, ReadBy: dataNodeAndClients, Kind: site.Bool, StructDefault: "false",
@@ -43,11 +44,13 @@ func (c *Conf) unusedShortCircuitKeyWarning(key string) string {
 	if !slices.Contains(c.programs, DataNode) && !slices.Contains(c.programs, Shell) {
 		return ""
 	}
+
 	// Unlike Bool and String, Lookup accepts invalid values, which are reported elsewhere.
 	value := func(key string) string {
 		text, _ := c.Lookup(key)
 		return strings.ToLower(strings.TrimSpace(text))
 	}
+
 	switch key {
 	case shortCircuitKey, socketTrafficKey:
 		if value(key) == "true" && value(socketPathKey) == "" {

@@ -31,7 +31,8 @@ var unsupportedKeys = []site.Key{
 	{Name: "dfs.namenode.audit.loggers", ReadBy: servers, OneOf: []string{"default"},
 		Unsupported: "Redoubt can't load audit loggers: use --audit-log to choose the file"},
 	{Name: "dfs.namenode.edits.dir.required", ReadBy: servers,
-		Unsupported: "the NameNode writes the edit log to all of its directories, and keeps running while one of them works"},
+		Unsupported: "the NameNode writes the edit log to all of its directories, " +
+			"and keeps running while one of them works"},
 	{Name: "dfs.namenode.edits.dir.minimum", ReadBy: servers, OneOf: []string{"1"},
 		Unsupported: "the NameNode keeps running while one edit log directory works"},
 	{Name: "dfs.block.replicator.classname", ReadBy: servers,

@@ -47,62 +47,75 @@ func (c *Conf) trimmedSettingValue(key string) string {
 
 // KMSServerConfig returns the KMS configuration, which includes kms-site.xml. A non-empty addr
 // overrides the listen address. forceHTTPS enables HTTPS regardless of the settings.
-func (c *Conf) KMSServerConfig(addr string, forceHTTPS bool) (k KMSConfig, err error) {
-	own := *c
-	if own.Conf, err = c.WithKeysFromExtraFile("kms-site.xml", ""); err != nil {
-		return k, err
+func (c *Conf) KMSServerConfig(addr string, forceHTTPS bool) (cfg KMSConfig, err error) {
+	withKMSSite := *c
+	if withKMSSite.Conf, err = c.WithKeysFromExtraFile("kms-site.xml", ""); err != nil {
+		return cfg, err
 	}
-	c = &own
+	c = &withKMSSite
 	c.realm = sync.OnceValues(c.readKerberosRealm)
+
 	if c.trimmedSettingValue(kmsStore) != "" {
-		return k, fmt.Errorf(
-			"%s is set, but fs kms can't read Hadoop's key stores: remove it from %s. docs/guides/encryption.md says how to move keys",
-			kmsStore,
-			c.Origin(kmsStore),
-		)
+		return cfg, fmt.Errorf("%s is set, but fs kms can't read Hadoop's key stores: remove it from %s. "+
+			"docs/guides/encryption.md says how to move keys", kmsStore, c.Origin(kmsStore))
 	}
-	k.Ignored = slices.DeleteFunc(c.NamesWithPrefix("hadoop.kms."), func(key string) bool {
-		return strings.HasPrefix(key, kmsProxies) || slices.Contains([]string{kmsHost, kmsPort, kmsSSL, kmsType, kmsPrincipal, kmsKeytab, kmsRules}, key)
+
+	supported := []string{kmsHost, kmsPort, kmsSSL, kmsType, kmsPrincipal, kmsKeytab, kmsRules}
+	cfg.Ignored = slices.DeleteFunc(c.NamesWithPrefix("hadoop.kms."), func(key string) bool {
+		return strings.HasPrefix(key, kmsProxies) || slices.Contains(supported, key)
 	})
-	k.Warnings = c.KerberosWarnings()
-	k.Addr = cmp.Or(addr, net.JoinHostPort(cmp.Or(c.trimmedSettingValue(kmsHost), "127.0.0.1"), cmp.Or(c.trimmedSettingValue(kmsPort), "9600")))
-	if ssl := strings.ToLower(c.trimmedSettingValue(kmsSSL)); ssl != "" && ssl != "true" && ssl != "false" {
+	cfg.Warnings = c.KerberosWarnings()
+
+	host := cmp.Or(c.trimmedSettingValue(kmsHost), "127.0.0.1")
+	port := cmp.Or(c.trimmedSettingValue(kmsPort), "9600")
+	cfg.Addr = cmp.Or(addr, net.JoinHostPort(host, port))
+
+	ssl := strings.ToLower(c.trimmedSettingValue(kmsSSL))
+	switch {
+	case ssl != "" && ssl != "true" && ssl != "false":
 		err = fmt.Errorf("%s is %q: want true or false", kmsSSL, ssl)
-	} else if forceHTTPS || ssl == "true" || ssl == "" && c.HTTPPolicy() == node.HTTPSOnly {
-		k.Web = node.WebConfig{Policy: node.HTTPSOnly, HTTPS: k.Addr}
-		k.Web.Certs, err = c.ServerCertConfig()
-	} else if c.needsClientCertificate() {
-		err = errors.New("dfs.client.https.need-auth or hadoop.ssl.require.client.cert requires client certificates: add --https")
+	case forceHTTPS || ssl == "true" || ssl == "" && c.HTTPPolicy() == node.HTTPSOnly:
+		cfg.Web = node.WebConfig{Policy: node.HTTPSOnly, HTTPS: cfg.Addr}
+		cfg.Web.Certs, err = c.ServerCertConfig()
+	case c.needsClientCertificate():
+		err = errors.New("dfs.client.https.need-auth or hadoop.ssl.require.client.cert " +
+			"requires client certificates: add --https")
 	}
+
 	groups, groupsErr := c.CachedGroupMapping()
 	proxies, proxiesErr := authorize.ReadProxyUsers(c.Conf, kmsProxies)
 	signIn, authErr := c.KMSAuthOptions()
-	k.Groups = groups
-	k.Proxies = proxies
-	k.SignIn = signIn
-	return k, errors.Join(err, groupsErr, proxiesErr, authErr)
+	cfg.Groups = groups
+	cfg.Proxies = proxies
+	cfg.SignIn = signIn
+	return cfg, errors.Join(err, groupsErr, proxiesErr, authErr)
 }
 
 // KMSAuthOptions returns how the KMS authenticates users, or nil without Kerberos.
 func (c *Conf) KMSAuthOptions() (*signin.Options, error) {
-	if kind, want := c.trimmedSettingValue(kmsType), strings.ToLower(c.String("hadoop.security.authentication")); kind != "" && kind != want {
-		return nil, fmt.Errorf("%s is %q, but hadoop.security.authentication is %s: they must agree", kmsType, kind, want)
+	kind := c.trimmedSettingValue(kmsType)
+	want := strings.ToLower(c.String("hadoop.security.authentication"))
+	if kind != "" && kind != want {
+		return nil, fmt.Errorf("%s is %q, but hadoop.security.authentication is %s: they must agree",
+			kmsType, kind, want)
 	}
 	if !c.KerberosEnabled() {
 		return nil, nil
 	}
-	o, err := c.HTTPAuthOptions(HTTPAuthKeys{kmsPrincipal, kmsKeytab}, "")
+
+	opts, err := c.HTTPAuthOptions(HTTPAuthKeys{kmsPrincipal, kmsKeytab}, "")
 	// Don't reuse HDFS's cookie secret, or HDFS admins could forge KMS login cookies.
-	o.Secret, o.Domain = nil, ""
+	opts.Secret, opts.Domain = nil, ""
+
 	if text := c.trimmedSettingValue(kmsRules); err == nil && text != "" {
-		r, _ := c.realm() // cannot fail: the Kerberos realm is already loaded
-		rules, err := kerberos.ParseRules(text, r.Realm())
+		krb5, _ := c.realm() // cannot fail: the Kerberos realm is already loaded
+		rules, err := kerberos.ParseRules(text, krb5.Realm())
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", kmsRules, err)
 		}
-		o.ShortName = rules.ShortName
+		opts.ShortName = rules.ShortName
 	}
-	return &o, err
+	return &opts, err
 }
 
 // KMSClientOptions returns the options for a KMS client that manages keys as the given user. If

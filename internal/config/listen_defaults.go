@@ -26,16 +26,24 @@ func (c *Conf) namesNetworkAddress() bool {
 	if u, err := url.Parse(c.DefaultFS()); err == nil && u.Scheme == "hdfs" && !c.isNameservice(u.Host) {
 		addrs = append(addrs, u.Host)
 	}
-	for _, prefix := range []string{
-		"dfs.namenode.rpc-address", "dfs.namenode.servicerpc-address", "dfs.namenode.rpc-bind-host", "dfs.datanode.address",
-	} {
+
+	prefixes := []string{
+		"dfs.namenode.rpc-address",
+		"dfs.namenode.servicerpc-address",
+		"dfs.namenode.rpc-bind-host",
+		"dfs.datanode.address",
+	}
+	for _, prefix := range prefixes {
 		for _, name := range c.NamesWithPrefix(prefix) {
 			if addr, _ := c.Lookup(name); !strings.Contains(name, "auxiliary-ports") {
 				addrs = append(addrs, strings.TrimSpace(addr))
 			}
 		}
 	}
-	return slices.ContainsFunc(addrs, func(addr string) bool { return addr != "" && !IsLoopbackAddress(addr) })
+
+	return slices.ContainsFunc(addrs, func(addr string) bool {
+		return addr != "" && !IsLoopbackAddress(addr)
+	})
 }
 
 // IsLoopbackAddress reports whether the host of addr, which may lack a port, is "localhost" or a
@@ -51,10 +59,11 @@ func IsLoopbackAddress(addr string) bool {
 // makeNetworkTable returns Table with the defaults of a server that other machines can reach.
 func (c *Conf) makeNetworkTable() []site.Key {
 	table := slices.Clone(Table())
-	for i, k := range table {
-		if port, ok := strings.CutPrefix(k.Default, loopback); ok {
+	for i, key := range table {
+		isBindHost := strings.HasPrefix(key.Name, "dfs.namenode.") && strings.HasSuffix(key.Name, "-bind-host")
+		if port, ok := strings.CutPrefix(key.Default, loopback); ok {
 			table[i].Default = "0.0.0.0:" + port
-		} else if c.isMultihomed() && strings.HasPrefix(k.Name, "dfs.namenode.") && strings.HasSuffix(k.Name, "-bind-host") {
+		} else if c.isMultihomed() && isBindHost {
 			table[i].Default = "0.0.0.0"
 		}
 	}

@@ -65,20 +65,27 @@ func Load(from site.Sources, programs ...site.Program) (*Conf, error) {
 	if from.LookupEnv == nil {
 		from.LookupEnv = os.LookupEnv
 	}
+
 	c := &Conf{programs: programs, user: site.User(from.LookupEnv), changed: new(reconfiguredSettings)}
 	c.env = func(name string) string {
 		value, _ := from.LookupEnv(name)
 		return value
 	}
-	c.realm, c.login = sync.OnceValues(c.readKerberosRealm), sync.OnceValues(c.kerberosLogin)
+	c.realm = sync.OnceValues(c.readKerberosRealm)
+	c.login = sync.OnceValues(c.kerberosLogin)
+
 	from.Properties = c.readJavaProperties()
 	from.Deprecated = IgnoredKeys().currentNames
 	from.RejectBlanks = from.RejectBlanks || !c.isServer()
 	from.Lazy = func(k *site.Key) bool {
 		// Getters such as String can't return an error, so their settings are validated now.
-		return !slices.ContainsFunc(programs, k.IsReadBy) || !c.isServer() && ClientBindings[k.Name] != nil ||
-			isReplacePolicyKey(k.Name)
+		isRead := slices.ContainsFunc(programs, k.IsReadBy)
+		filledByClient := !c.isServer() && ClientBindings[k.Name] != nil
+		return !isRead || filledByClient || isReplacePolicyKey(k.Name)
 	}
+
+	// The default listen addresses depend on the configured ones, so a server that other machines
+	// can reach loads its configuration a second time.
 	var err error
 	c.Conf, err = site.Load(from, Table())
 	if err == nil && c.isServer() && c.listensOnNetwork() {
@@ -98,6 +105,7 @@ func LoadServer(from site.Sources, server site.Program, validate func(*Conf) err
 	if !ok || faults.Rest == nil {
 		return c, err
 	}
+
 	c.Conf = faults.Rest
 	if server == NameNode {
 		if identityErr := c.resolveHAIdentity(); identityErr != nil {
@@ -123,11 +131,14 @@ func JoinDistinctErrors(errs ...error) error {
 		if err == nil {
 			continue
 		}
+
+		// Flatten only an error that adds no text of its own to the errors that it wraps.
 		joined, ok := err.(interface{ Unwrap() []error })
 		if ok && errors.Join(joined.Unwrap()...).Error() == err.Error() {
 			errs = slices.Concat(joined.Unwrap(), errs)
 			continue
 		}
+
 		repeats := func(seen error) bool { return strings.Contains(seen.Error(), err.Error()) }
 		if !slices.ContainsFunc(distinct, repeats) {
 			distinct = append(distinct, err)

@@ -35,10 +35,11 @@ func (c *Conf) NameNodeRPCAddresses(authority string) ([]string, error) {
 // missing or wildcard host is replaced by the NameNode's RPC host.
 func (c *Conf) NameNodeHTTPAddresses(authority string, useHTTPS bool) ([]string, error) {
 	key, defaultPort := httpAddressKeyAndDefaultPort(useHTTPS)
-	rpc, err := c.NameNodeRPCAddresses(authority)
+	rpcAddrs, err := c.NameNodeRPCAddresses(authority)
 	if err != nil {
 		return nil, err
 	}
+
 	addrs := []string{c.String(key)}
 	if !c.IsSet(key) {
 		addrs[0] = ""
@@ -46,17 +47,18 @@ func (c *Conf) NameNodeHTTPAddresses(authority string, useHTTPS bool) ([]string,
 	if c.isNameservice(authority) {
 		addrs = nil
 		for _, suffix := range c.nameNodeKeySuffixes(authority) {
-			v, _ := c.Lookup(key + suffix)
-			addrs = append(addrs, strings.TrimSpace(v))
+			value, _ := c.Lookup(key + suffix)
+			addrs = append(addrs, strings.TrimSpace(value))
 		}
 	}
-	for i, a := range addrs {
-		host, port, err := net.SplitHostPort(a)
+
+	for i, addr := range addrs {
+		host, port, err := net.SplitHostPort(addr)
 		if err != nil {
-			host, port = a, defaultPort
+			host, port = addr, defaultPort
 		}
 		if host == "" || host == "0.0.0.0" || host == "::" {
-			if host, _, err = net.SplitHostPort(rpc[i]); err != nil {
+			if host, _, err = net.SplitHostPort(rpcAddrs[i]); err != nil {
 				return nil, err
 			}
 		}
@@ -90,11 +92,13 @@ func (c *Conf) NameNodeWebAddresses(nameNodes []string) (list []string) {
 	if service := c.DefaultNameservice(); service != "" {
 		authorities = []string{service}
 	}
-	for _, a := range authorities {
-		if addrs, err := c.NameNodeHTTPAddresses(a, false); err == nil && c.HTTPPolicy() != node.HTTPSOnly {
+
+	policy := c.HTTPPolicy()
+	for _, authority := range authorities {
+		if addrs, err := c.NameNodeHTTPAddresses(authority, false); err == nil && policy != node.HTTPSOnly {
 			list = append(list, addrs...)
 		}
-		if addrs, err := c.NameNodeHTTPAddresses(a, true); err == nil && c.HTTPPolicy() != node.HTTPOnly {
+		if addrs, err := c.NameNodeHTTPAddresses(authority, true); err == nil && policy != node.HTTPOnly {
 			list = append(list, addrs...)
 		}
 	}
@@ -112,17 +116,17 @@ func (c *Conf) ServiceRPCAddresses() ([]string, error) {
 			return addrs, err
 		}
 	}
+
 	for _, key := range keys {
-		if a := c.String(key); a != "" {
-			return []string{a}, nil
+		if addr := c.String(key); addr != "" {
+			return []string{addr}, nil
 		}
 	}
+
 	hasDefault := c.IsSet("fs.defaultFS") && strings.HasPrefix(c.DefaultFS(), "hdfs://")
 	if services := c.DataNodeNameservices(); len(services) > 1 && service == "" && !hasDefault {
-		return nil, fmt.Errorf(
-			"the nameservices %s are configured, but a DataNode serves only one: name it in dfs.internal.nameservices",
-			strings.Join(services, ", "),
-		)
+		return nil, fmt.Errorf("the nameservices %s are configured, but a DataNode serves only one: "+
+			"name it in dfs.internal.nameservices", strings.Join(services, ", "))
 	}
 	return c.DefaultFSNameNodeAddresses(keys...)
 }
@@ -141,16 +145,18 @@ func (c *Conf) nameNodeAddressesForAuthority(authority string, keys ...string) (
 	if !c.isNameservice(authority) {
 		return []string{WithDefaultPort(authority, DefaultRPCPort)}, nil
 	}
+
 	var addrs []string
 	for _, suffix := range c.nameNodeKeySuffixes(authority) {
 		addr := ""
 		for _, key := range keys {
-			if v, _ := c.Lookup(key + suffix); addr == "" {
-				addr = strings.TrimSpace(v)
+			if value, _ := c.Lookup(key + suffix); addr == "" {
+				addr = strings.TrimSpace(value)
 			}
 		}
 		if addr == "" {
-			return nil, fmt.Errorf("%s%s is not set, and %s is a nameservice", keys[len(keys)-1], suffix, authority)
+			return nil, fmt.Errorf("%s%s is not set, and %s is a nameservice",
+				keys[len(keys)-1], suffix, authority)
 		}
 		addrs = append(addrs, WithDefaultPort(addr, DefaultRPCPort))
 	}
@@ -206,8 +212,10 @@ func ParseStorageDir(item string) (storageType, dir string, err error) {
 		if end < 0 {
 			return "", "", fmt.Errorf("directory %q: no ] after the storage type", item)
 		}
-		storageType, dir = strings.ToUpper(strings.TrimSpace(dir[1:end])), strings.TrimSpace(dir[end+1:])
+		storageType = strings.ToUpper(strings.TrimSpace(dir[1:end]))
+		dir = strings.TrimSpace(dir[end+1:])
 	}
+
 	if prefix := findDirPrefix(dir); prefix != "" && prefix != "file:" {
 		return "", "", fmt.Errorf("directory %q has the unsupported prefix %q: want a path, file:///PATH or, "+
 			"for an array in dfs.datanode.data.dir, raid5:DIR,DIR,DIR[,spare=DIR]", item, prefix)
@@ -218,14 +226,15 @@ func ParseStorageDir(item string) (storageType, dir string, err error) {
 			return "", "", fmt.Errorf("directory %q is not file:///PATH", item)
 		}
 		if strings.ContainsAny(dir, "#?") {
-			return "", "", fmt.Errorf("directory %q: # and ? end the path of a URI: write %%23 and %%3F, or give a plain path", item)
+			return "", "", fmt.Errorf("directory %q: # and ? end the path of a URI: "+
+				"write %%23 and %%3F, or give a plain path", item)
 		}
-		dir = u.Path
-		dir = cmp.Or(dir, u.Opaque)
+		dir = cmp.Or(u.Path, u.Opaque)
 	}
 	if runtime.GOOS == "windows" {
 		dir = normalizeWindowsPath(dir)
 	}
+
 	if strings.Contains(dir, "://") {
 		return "", "", fmt.Errorf("directory %q is not on this machine: want a path or file:///PATH", item)
 	}
@@ -254,7 +263,13 @@ func findDirPrefix(dir string) string {
 // uses: both C:\data and the URI path /C:/data become C:/data.
 func normalizeWindowsPath(dir string) string {
 	drive := strings.TrimPrefix(dir, "/")
-	if len(drive) < 3 || drive[1] != ':' || drive[2] != '/' && drive[2] != '\\' || drive[0]|0x20 < 'a' || drive[0]|0x20 > 'z' {
+	if len(drive) < 3 || drive[1] != ':' {
+		return dir
+	}
+
+	letter := drive[0] | 0x20 // in lower case
+	isAbsolute := drive[2] == '/' || drive[2] == '\\'
+	if letter < 'a' || letter > 'z' || !isAbsolute {
 		return dir
 	}
 	return strings.ReplaceAll(drive, `\`, "/")

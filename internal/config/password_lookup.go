@@ -69,6 +69,7 @@ func (p *passwordSource) findPassword(key string) (string, error) {
 	if password != "" || err != nil {
 		return password, err
 	}
+
 	password, _ = p.conf.Lookup(key)
 	if password != "" && strings.EqualFold(lookUpTrimmedSetting(p.conf, clearTextKey), "false") {
 		p.recordSkippedProvider("%s is ignored because %s is false", key, clearTextKey)
@@ -85,6 +86,7 @@ func (p *passwordSource) findPasswordOrReadFile(key, fileKey string) (string, er
 	if password != "" || err != nil || file == "" {
 		return password, err
 	}
+
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", fileKey, err)
@@ -97,6 +99,7 @@ func (p *passwordSource) findSecretByAlias(alias string) (string, error) {
 	if alias == "" {
 		return "", nil
 	}
+
 	for _, uri := range p.providers {
 		secret, err := p.readSecret(uri, alias)
 		if err != nil {
@@ -115,6 +118,7 @@ func (p *passwordSource) readSecret(uri, alias string) (string, error) {
 		p.recordSkippedProvider("the credential provider %s is not supported: use jceks://file/PATH", uri)
 		return "", nil
 	}
+
 	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 		p.recordSkippedProvider("the credential provider %s can't be read: %v", uri, err)
@@ -123,6 +127,7 @@ func (p *passwordSource) readSecret(uri, alias string) (string, error) {
 	if err != nil || len(data) == 0 {
 		return "", err
 	}
+
 	password, err := p.credentialStorePassword()
 	if err != nil {
 		return "", err
@@ -144,6 +149,7 @@ func parseProviderURI(uri string) (string, bool) {
 	if err != nil || u.Scheme != "jceks" && u.Scheme != "localjceks" {
 		return "", false
 	}
+
 	// The URI's authority names the underlying file system: "file", or "file@" with an optional
 	// host.
 	local := u.User.Username() == "file" || u.User == nil && u.Host == "file"
@@ -159,10 +165,12 @@ func (p *passwordSource) credentialStorePassword() (string, error) {
 	if ok {
 		return password, nil
 	}
+
 	name := lookUpTrimmedSetting(p.conf, storePasswordKey)
 	if name == "" {
 		return "none", nil
 	}
+
 	file := p.conf.FindFile(name)
 	if file == "" {
 		return "", fmt.Errorf("%s: there is no file %s in the configuration directory", storePasswordKey, name)

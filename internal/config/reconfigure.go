@@ -30,45 +30,55 @@ func NewReconfigurer[S any, C interface{ WithDefaults() C }](
 	c *Conf, bindings site.Bindings, s S, keys []ReconfigurableKey[S, C],
 	beforeReload func(s S, current map[string]string),
 ) *node.LiveSettings {
-	l := &node.LiveSettings{}
+	live := &node.LiveSettings{}
 	current := map[string]string{}
-	for _, k := range keys {
-		l.Names = append(l.Names, k.Name)
-		current[k.Name], _ = c.Lookup(k.Name)
+	for _, key := range keys {
+		live.Names = append(live.Names, key.Name)
+		current[key.Name], _ = c.Lookup(key.Name)
 	}
+
 	var mu sync.Mutex // mu guards the current settings
-	l.Reload = func() (changes []node.SettingChange) {
+	live.Reload = func() (changes []node.SettingChange) {
 		mu.Lock()
 		defer mu.Unlock()
 		if beforeReload != nil {
 			beforeReload(s, current)
 		}
+
 		fresh, err := c.ReloadUnchecked()
-		for _, k := range keys {
+		for _, key := range keys {
 			// The configuration files could not be read. Errors are reported per setting, so
 			// attribute this one to the first setting.
 			if err != nil {
-				return append(changes, node.SettingChange{Name: k.Name, Old: current[k.Name], New: current[k.Name], Err: err})
+				old := current[key.Name]
+				return append(changes, node.SettingChange{Name: key.Name, Old: old, New: old, Err: err})
 			}
-			text, _ := fresh.Lookup(k.Name)
-			if text == current[k.Name] {
+			value, _ := fresh.Lookup(key.Name)
+			if value == current[key.Name] {
 				continue
 			}
+
 			var cfg C
-			failed := bindings.FillOne(fresh, k.Name, &cfg)
-			if failed == nil {
+			applyErr := bindings.FillOne(fresh, key.Name, &cfg)
+			if applyErr == nil {
 				cfg = cfg.WithDefaults()
-				failed = k.Apply(s, &cfg)
+				applyErr = key.Apply(s, &cfg)
 			}
-			changes = append(changes, node.SettingChange{Name: k.Name, Old: current[k.Name], New: text, Err: failed})
-			if failed == nil {
-				current[k.Name] = text
-				c.RecordChange(fresh, k.Name)
+
+			changes = append(changes, node.SettingChange{
+				Name: key.Name,
+				Old:  current[key.Name],
+				New:  value,
+				Err:  applyErr,
+			})
+			if applyErr == nil {
+				current[key.Name] = value
+				c.RecordChange(fresh, key.Name)
 			}
 		}
 		return changes
 	}
-	return l
+	return live
 }
 
 // ReloadServiceRPCAddresses is like ServiceRPCAddresses, but rereads the configuration.
@@ -77,9 +87,11 @@ func (c *Conf) ReloadServiceRPCAddresses() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, err := (&Conf{Conf: fresh, programs: c.programs, user: c.user}).ServiceRPCAddresses()
-	for i := range list {
-		list[i] = WithDefaultPort(list[i], DefaultRPCPort)
+
+	reloaded := &Conf{Conf: fresh, programs: c.programs, user: c.user}
+	addrs, err := reloaded.ServiceRPCAddresses()
+	for i := range addrs {
+		addrs[i] = WithDefaultPort(addrs[i], DefaultRPCPort)
 	}
-	return list, err
+	return addrs, err
 }

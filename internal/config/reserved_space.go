@@ -43,6 +43,7 @@ func parseReservedSpaceKey(name string) (scope reservedScope, ok bool) {
 	if !ok {
 		return scope, false
 	}
+
 	if ext := path.Ext(suffix); ext != "" {
 		if storageType, known := dfs.ParseStorageType(ext[1:]); known {
 			scope.storageType = storageType
@@ -88,6 +89,7 @@ func (c *Conf) ReservedSpace() (func(dir string, t dfs.StorageType) ReservedSpac
 	if len(c.NamesWithPrefix(reservedBytesKey)) == 0 {
 		return nil, nil
 	}
+
 	values := map[reservedScope]int64{}
 	var errs []error
 	for _, name := range c.NamesWithPrefix(reservedBytesKey) {
@@ -95,26 +97,29 @@ func (c *Conf) ReservedSpace() (func(dir string, t dfs.StorageType) ReservedSpac
 		if !c.usesReservedSpaceKey(name) || strings.TrimSpace(text) == "" {
 			continue
 		}
+
 		scope, _ := parseReservedSpaceKey(name)
-		n, err := number.ParseSize(text)
+		amount, err := number.ParseSize(text)
 		want := "a size such as 4096, 64k, 128m or 1g"
 		if scope.key == reservedPercentKey {
 			want = "an integer from 0 to 100"
 		}
-		if err != nil || n < 0 || scope.key == reservedPercentKey && n > 100 {
+		if err != nil || amount < 0 || scope.key == reservedPercentKey && amount > 100 {
 			errs = append(errs, fmt.Errorf("%s: %s = %q: want %s", c.Origin(name), name, text, want))
 		}
-		values[scope] = n
+		values[scope] = amount
 	}
+
 	lookup := func(key, dir string, storageType dfs.StorageType) int64 {
 		dir = path.Clean(dir)
 		for _, scope := range []reservedScope{{key, dir, storageType}, {key, dir, 0}, {key, "", storageType}} {
-			if n, ok := values[scope]; ok {
-				return n
+			if amount, ok := values[scope]; ok {
+				return amount
 			}
 		}
 		return values[reservedScope{key: key}]
 	}
+
 	aggressive := c.usesReservedSpaceCalculator(calculatorAggressive)
 	return func(dir string, storageType dfs.StorageType) ReservedSpace {
 		return ReservedSpace{

@@ -24,29 +24,30 @@ func (w SettingWarning) String() string { return strings.Join(w.Keys, ", ") + ":
 // SettingWarnings returns the settings that are set but have no effect, grouped by reason. Settings
 // for other products, such as YARN, are skipped unless passed with -D. A client checks only -D
 // settings, because it would otherwise repeat the same warnings on every command.
-func (c *Conf) SettingWarnings() (out []SettingWarning) {
+func (c *Conf) SettingWarnings() (warnings []SettingWarning) {
 	indexByMessage := map[string]int{}
 	for _, key := range c.NamesWithPrefix("") {
 		onCommandLine := c.Origin(key) == site.CommandLine
-		what, ours := c.ineffectiveKeyWarning(key)
-		if what == "" || !onCommandLine && !(ours && c.isServer()) {
+		message, meantForRedoubt := c.ineffectiveKeyWarning(key)
+		if message == "" || !onCommandLine && !(meantForRedoubt && c.isServer()) {
 			continue
 		}
-		i, seen := indexByMessage[what]
+
+		i, seen := indexByMessage[message]
 		if !seen {
-			i = len(out)
-			indexByMessage[what] = i
-			out = append(out, SettingWarning{Message: what})
+			i = len(warnings)
+			indexByMessage[message] = i
+			warnings = append(warnings, SettingWarning{Message: message})
 		}
-		out[i].Keys = append(out[i].Keys, key)
+		warnings[i].Keys = append(warnings[i].Keys, key)
 	}
-	return out
+	return warnings
 }
 
 // LogWarnings logs a line for each warning about ineffective settings or Kerberos files.
 func (c *Conf) LogWarnings(log *slog.Logger) {
-	for _, r := range c.SettingWarnings() {
-		log.Warn("setting has no effect", "keys", strings.Join(r.Keys, " "), "reason", r.Message)
+	for _, warning := range c.SettingWarnings() {
+		log.Warn("setting has no effect", "keys", strings.Join(warning.Keys, " "), "reason", warning.Message)
 	}
 	for _, warning := range c.KerberosWarnings() {
 		log.Warn(warning)
@@ -54,7 +55,8 @@ func (c *Conf) LogWarnings(log *slog.Logger) {
 }
 
 // TempDirWarning is the message that LogDataDirs logs for data in the temporary directory.
-const TempDirWarning = "data is stored in the temporary directory and may be lost on reboot: configure another directory"
+const TempDirWarning = "data is stored in the temporary directory and may be lost on reboot: " +
+	"configure another directory"
 
 // LogDataDirs logs the data directories that the given setting lists. It warns if they default to
 // the temporary directory, as they do in Hadoop, because a reboot may delete the data.
@@ -64,8 +66,10 @@ func (c *Conf) LogDataDirs(log *slog.Logger, key string) {
 	if c.IsSet(key) {
 		return
 	}
-	for _, p := range dirs {
-		if _, dir, err := ParseStorageDir(p); err == nil && isUnderAnyDir(dir, "/tmp", filepath.ToSlash(os.TempDir())) {
+
+	for _, item := range dirs {
+		_, dir, err := ParseStorageDir(item)
+		if err == nil && isUnderAnyDir(dir, "/tmp", filepath.ToSlash(os.TempDir())) {
 			log.Warn(TempDirWarning, "dir", dir, "setting", key)
 		}
 	}
@@ -73,7 +77,9 @@ func (c *Conf) LogDataDirs(log *slog.Logger, key string) {
 
 // isUnderAnyDir reports whether dir is one of parents or lies below one.
 func isUnderAnyDir(dir string, parents ...string) bool {
-	return slices.ContainsFunc(parents, func(o string) bool { return strings.HasPrefix(path.Clean(dir)+"/", path.Clean(o)+"/") })
+	return slices.ContainsFunc(parents, func(parent string) bool {
+		return strings.HasPrefix(path.Clean(dir)+"/", path.Clean(parent)+"/")
+	})
 }
 
 const unknownSettingMessage = "unknown property"
@@ -82,9 +88,12 @@ const unknownSettingMessage = "unknown property"
 // meantForRedoubt is false if the key may be for another program that shares the configuration
 // files.
 func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoubt bool) {
-	if value, _ := c.Lookup(key); key == "dfs.checksum.type" && strings.EqualFold(strings.TrimSpace(value), "NULL") {
+	value, _ := c.Lookup(key)
+	if key == "dfs.checksum.type" && strings.EqualFold(strings.TrimSpace(value), "NULL") {
 		return "checksums cannot be disabled, so CRC32C is used", true
 	}
+
+	// Some supported settings have no effect in this configuration.
 	base := c.trimNameserviceSuffix(key)
 	if len(c.programs) > 1 && slices.Contains(miniclusterFixedKeys, base) {
 		return "has no effect on a minicluster, which has its own addresses and directories", false
@@ -92,6 +101,7 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoub
 	if c.isServer() && !c.KerberosEnabled() && slices.Contains(kerberosHTTPKeys, key) {
 		return "has no effect without Kerberos: the HTTP ports trust the user.name of each request", true
 	}
+
 	message, decided := c.unusedGroupMappingKeyWarning(key)
 	if decided {
 		return message, true
@@ -105,17 +115,21 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoub
 	if warning := c.unusedShortCircuitKeyWarning(key); warning != "" {
 		return warning, true
 	}
-	if _, reserved := parseReservedSpaceKey(key); reserved && !c.usesReservedSpaceKey(key) && slices.Contains(c.programs, DataNode) {
+	_, isReservedKey := parseReservedSpaceKey(key)
+	if isReservedKey && !c.usesReservedSpaceKey(key) && slices.Contains(c.programs, DataNode) {
 		return "has no effect with this dfs.datanode.du.reserved.calculator", true
 	}
+
 	if c.anyProgramUsesSetting(key, base, c.programs) || c.valueMatchesBuiltInBehavior(base) {
 		return "", false
 	}
-	for _, p := range allPrograms {
-		if c.anyProgramUsesSetting(key, base, []site.Program{p}) {
-			return fmt.Sprintf("applies only to the %s", p), false
+	for _, program := range allPrograms {
+		if c.anyProgramUsesSetting(key, base, []site.Program{program}) {
+			return fmt.Sprintf("applies only to the %s", program), false
 		}
 	}
+
+	// No program uses the setting under this name.
 	meantForRedoubt = isHDFSKey(key)
 	if k := findKeyDefinition(base); k != nil {
 		if k.Unsupported != "" {
@@ -126,14 +140,18 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoub
 	if warning, ok := IgnoredKeys().ReasonIgnored(base); ok {
 		return "ignored: " + warning, meantForRedoubt
 	}
+
+	// The name is unknown, and may be misspelled.
 	if strings.HasPrefix(key, authorize.ProxyPrefix) {
-		return unknownSettingMessage + "; did you mean " + authorize.ProxyPrefix + "USER.users, .groups or .hosts?", meantForRedoubt
+		hint := "; did you mean " + authorize.ProxyPrefix + "USER.users, .groups or .hosts?"
+		return unknownSettingMessage + hint, meantForRedoubt
 	}
 	near := suggestSimilarKey(key)
 	if near == "" {
 		return unknownSettingMessage, meantForRedoubt
 	}
-	return unknownSettingMessage + "; did you mean " + near + "?", meantForRedoubt || strings.HasPrefix(key, "security.")
+	meantForRedoubt = meantForRedoubt || strings.HasPrefix(key, "security.")
+	return unknownSettingMessage + "; did you mean " + near + "?", meantForRedoubt
 }
 
 // builtInValues maps some unsupported Hadoop settings to the value that describes what Redoubt
@@ -157,7 +175,8 @@ func (c *Conf) valueMatchesBuiltInBehavior(key string) bool {
 // chooses its own. ApplySettings of packages nnconfig and dnconfig leaves their fields unchanged.
 var miniclusterFixedKeys = []string{
 	"dfs.namenode.rpc-address", "dfs.namenode.servicerpc-address", "dfs.namenode.servicerpc-bind-host",
-	"dfs.namenode.http-address", "dfs.namenode.http-bind-host", "dfs.namenode.name.dir", "dfs.namenode.edits.dir", "dfs.namenode.storage.dir.perm",
+	"dfs.namenode.http-address", "dfs.namenode.http-bind-host",
+	"dfs.namenode.name.dir", "dfs.namenode.edits.dir", "dfs.namenode.storage.dir.perm",
 	"dfs.datanode.address", "dfs.datanode.http.address", "dfs.datanode.ipc.address", "dfs.datanode.hostname",
 	"dfs.datanode.data.dir", "dfs.datanode.data.dir.perm", "fs.defaultFS",
 	"dfs.nameservice.id", "dfs.ha.namenode.id", "redoubt.ha.address",
@@ -167,7 +186,8 @@ var miniclusterFixedKeys = []string{
 // anyProgramUsesSetting reports whether any of the given programs uses a setting. key is the
 // setting's full name, and base is that name without a .NAMESERVICE or .NAMESERVICE.ID suffix.
 func (c *Conf) anyProgramUsesSetting(key, base string, programs []site.Program) bool {
-	if !slices.Equal(programs, []site.Program{Shell}) && (authorize.IsProxyUserSetting(key) || isServiceACLKey(key)) {
+	hasServer := !slices.Equal(programs, []site.Program{Shell})
+	if hasServer && (authorize.IsProxyUserSetting(key) || isServiceACLKey(key)) {
 		return true
 	}
 	if strings.HasPrefix(key, "dfs.ha.namenodes.") {
@@ -176,9 +196,15 @@ func (c *Conf) anyProgramUsesSetting(key, base string, programs []site.Program) 
 	if _, reserved := parseReservedSpaceKey(key); reserved {
 		return slices.Contains(programs, DataNode)
 	}
-	k := findKeyDefinition(base)
-	return k != nil && (key == base && k.Unsupported == "" || key != base && k.PerNode) &&
-		slices.ContainsFunc(programs, func(p site.Program) bool { return key != base || k.IsReadBy(p) })
+
+	def := findKeyDefinition(base)
+	switch {
+	case def == nil:
+		return false
+	case key != base:
+		return def.PerNode && len(programs) > 0
+	}
+	return def.Unsupported == "" && slices.ContainsFunc(programs, def.IsReadBy)
 }
 
 // findKeyDefinition returns the definition of the named setting, or nil if it is unknown.
@@ -217,12 +243,11 @@ func isServiceACLKey(key string) bool {
 // isHDFSKey reports whether key belongs to HDFS, Hadoop Common or Redoubt, rather than to YARN,
 // Hive or another product that shares the site files.
 func isHDFSKey(key string) bool {
-	for _, prefix := range []string{"dfs.", "fs.", "hadoop.", "ipc.", "redoubt.", "net.topology."} {
-		if strings.HasPrefix(key, prefix) {
-			return !slices.ContainsFunc(nonHDFSKeyPrefixes, func(f string) bool { return strings.HasPrefix(key, f) }) && !strings.HasSuffix(key, ".impl")
-		}
-	}
-	return false
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
+	prefixes := []string{"dfs.", "fs.", "hadoop.", "ipc.", "redoubt.", "net.topology."}
+	return slices.ContainsFunc(prefixes, hasPrefix) &&
+		!slices.ContainsFunc(nonHDFSKeyPrefixes, hasPrefix) &&
+		!strings.HasSuffix(key, ".impl")
 }
 
 // nonHDFSKeyPrefixes are the prefixes of Hadoop settings for other file systems and services.
