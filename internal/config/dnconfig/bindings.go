@@ -16,7 +16,7 @@ import (
 )
 
 // Bindings stores settings in datanode.Config and server.Config.
-var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConfig { return &c.WebHDFS.Write }, site.Bindings{
+var Bindings = config.BindReplacePolicy(webHDFSWriteConfig, site.Bindings{
 	"dfs.webhdfs.enabled": {
 		site.BindNegated(func(c *server.Config) *bool { return &c.WebHDFS.Disabled }),
 	},
@@ -148,7 +148,8 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.Bind(func(c *datanode.Config) *time.Duration { return &c.Striped.ReadTimeout }),
 	},
 	"dfs.checksum.ec.socket-timeout": {
-		site.BindWithZeroSubstitute(config.InfiniteTimeout, func(c *datanode.Config) *time.Duration { return &c.Striped.ChecksumTimeout }),
+		site.BindWithZeroSubstitute(config.InfiniteTimeout,
+			func(c *datanode.Config) *time.Duration { return &c.Striped.ChecksumTimeout }),
 	},
 	"redoubt.datanode.raid.streams": {
 		site.Bind(func(c *datanode.Config) *int { return &c.Limits.DegradedStreams }),
@@ -162,16 +163,19 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.BindFunc(disableScrubIfPeriodNegative),
 	},
 	"dfs.datanode.directoryscan.interval": {
-		site.BindWithZeroSubstitute(-1, func(c *datanode.Config) *time.Duration { return &c.Limits.DirectoryScanInterval }),
+		site.BindWithZeroSubstitute(-1,
+			func(c *datanode.Config) *time.Duration { return &c.Limits.DirectoryScanInterval }),
 	},
 	"dfs.blockreport.split.threshold": {
 		site.BindWithZeroSubstitute(1, func(c *datanode.Config) *int { return &c.Limits.ReportReplicas }),
 	},
 	"dfs.datanode.socket.write.timeout": {
-		site.BindWithZeroSubstitute(config.InfiniteTimeout, func(c *datanode.Config) *time.Duration { return &c.Timeouts.Write }),
+		site.BindWithZeroSubstitute(config.InfiniteTimeout,
+			func(c *datanode.Config) *time.Duration { return &c.Timeouts.Write }),
 	},
 	"dfs.datanode.socket.reuse.keepalive": {
-		site.BindWithZeroSubstitute(1, func(c *datanode.Config) *time.Duration { return &c.Timeouts.KeepAlive }),
+		site.BindWithZeroSubstitute(1,
+			func(c *datanode.Config) *time.Duration { return &c.Timeouts.KeepAlive }),
 	},
 	"dfs.block.access.token.enable": {
 		site.Bind(func(c *datanode.Config) *bool { return &c.Data.Tokens }),
@@ -219,6 +223,8 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.Bind(func(c *datanode.Config) *[]string { return &c.ShortCircuit.SharedMemoryDirs }),
 	},
 })
+
+func webHDFSWriteConfig(c *server.Config) *client.WriteConfig { return &c.WebHDFS.Write }
 
 // limitScrubBandwidth is called only for a rate that is set, not for the default.
 func limitScrubBandwidth(c *datanode.Config, _ int64) error {

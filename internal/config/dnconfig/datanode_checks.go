@@ -21,7 +21,8 @@ func CheckReachable(cfg *server.Config) error {
 // which the DataNode does not listen. Any other address may be that of a proxy or a published port.
 func checkConfiguredHostname(cfg *server.Config) error {
 	name, bound := cfg.DataNode.Address.Host, findBoundHost(cfg)
-	if bound == "" || shareAddress(name, bound) || !slices.ContainsFunc(resolveHost(name), config.IsLocalAddress) {
+	if bound == "" || shareAddress(name, bound) ||
+		!slices.ContainsFunc(resolveHost(name), config.IsLocalAddress) {
 		return nil
 	}
 	return fmt.Errorf("dfs.datanode.hostname is %s, but the DataNode listens only on %s, so WebHDFS "+
@@ -42,6 +43,7 @@ func checkNotOnLoopback(cfg *server.Config) error {
 	if len(fixes) == 0 {
 		return nil
 	}
+
 	for _, nameNode := range cfg.DataNode.NameNodes {
 		if !config.IsLocalAddress(nameNode) {
 			return fmt.Errorf("the NameNode %s is not on this machine, but this DataNode listens "+
@@ -59,13 +61,12 @@ func FederationWarning(c *config.Conf, cfg *server.Config) string {
 	if len(services) < 2 {
 		return ""
 	}
+
 	served := strings.Join(cfg.DataNode.NameNodes, ", ")
 	if service := c.DefaultNameservice(); cfg.NameNodes != nil && slices.Contains(services, service) {
 		served = service + " (" + served + ")"
 	}
-	return fmt.Sprintf(
-		"the nameservices %s are configured, but a DataNode serves only one, and this one serves %s: run separate DataNodes for each nameservice, and name theirs in dfs.internal.nameservices",
-		strings.Join(services, ", "),
-		served,
-	)
+	return fmt.Sprintf("the nameservices %s are configured, but a DataNode serves only one, "+
+		"and this one serves %s: run separate DataNodes for each nameservice, "+
+		"and name theirs in dfs.internal.nameservices", strings.Join(services, ", "), served)
 }

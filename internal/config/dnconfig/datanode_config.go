@@ -34,29 +34,34 @@ func Load(from site.Sources) (*config.Conf, error) {
 func ServerConfig(c *config.Conf, log *slog.Logger, nameNodes []string) (server.Config, error) {
 	cfg := server.Config{DataNode: datanode.Config{Superuser: c.User(), Log: log}}
 	fillErr := fill(c, &cfg)
-	var nameNodesErr, invalid error
+
+	var nameNodesErr, validateErr error
 	configured := len(nameNodes) == 0
 	if configured {
 		nameNodes, nameNodesErr = c.ServiceRPCAddresses()
 	}
+
 	cfg.Live = func(s *server.Server) *node.LiveSettings {
 		return config.NewReconfigurer(c, Bindings, s, reconfigurableDataNodeKeys, dropFailedVolumesFromDataDirs)
 	}
 	if configured {
 		cfg.NameNodes = c.ReloadServiceRPCAddresses
 	}
-	for _, a := range nameNodes {
+
+	for _, addr := range nameNodes {
 		// Taken for a remote host, either of these would make the DataNode listen on all interfaces.
 		switch {
-		case strings.ContainsAny(a, "/,"):
+		case strings.ContainsAny(addr, "/,"):
 			nameNodesErr = fmt.Errorf("the NameNode address %q is not HOST:PORT: correct --name-node, "+
-				"dfs.namenode.rpc-address or dfs.namenode.servicerpc-address", a)
-		case !configured && len(c.NameNodeIDs(a)) > 0:
+				"dfs.namenode.rpc-address or dfs.namenode.servicerpc-address", addr)
+		case !configured && len(c.NameNodeIDs(addr)) > 0:
 			nameNodesErr = fmt.Errorf("--name-node: %s is a nameservice: omit the flag, or repeat it "+
-				"with each NameNode's HOST:PORT", a)
+				"with each NameNode's HOST:PORT", addr)
 		}
-		cfg.DataNode.NameNodes = append(cfg.DataNode.NameNodes, config.WithDefaultPort(a, config.DefaultRPCPort))
+		cfg.DataNode.NameNodes = append(cfg.DataNode.NameNodes,
+			config.WithDefaultPort(addr, config.DefaultRPCPort))
 	}
+
 	if cfg.DataNode.Address.Host == "" {
 		cfg.DataNode.Address.Host = chooseAdvertisedHost(&cfg)
 	}
@@ -66,22 +71,32 @@ func ServerConfig(c *config.Conf, log *slog.Logger, nameNodes []string) (server.
 		cfg.NameNodeAliases = append(clientAddrs, service)
 	}
 	cfg.Consoles = c.NameNodeWebAddresses(cfg.DataNode.NameNodes)
+
 	if fillErr == nil && nameNodesErr == nil { // validate only if no earlier error has left fields unset
-		invalid = cfg.Validate()
+		validateErr = cfg.Validate()
 	}
-	return cfg, config.JoinDistinctErrors(fillErr, nameNodesErr, invalid)
+	return cfg, config.JoinDistinctErrors(fillErr, nameNodesErr, validateErr)
 }
 
 // ApplySettings is ServerConfig for a minicluster's DataNode. The addresses and directories in cfg
 // stay unchanged, as do the fields whose keys are unset.
 func ApplySettings(c *config.Conf, cfg *server.Config) error {
-	own := *cfg
+	original := *cfg
 	err := fill(c, cfg)
-	cfg.Transfer, cfg.RPC, cfg.HTTP, cfg.Web.HTTPS = own.Transfer, own.RPC, own.HTTP, own.Web.HTTPS
-	dn := &cfg.DataNode
-	dn.FS, dn.Volumes, dn.Arrays, dn.Address = own.DataNode.FS, own.DataNode.Volumes, own.DataNode.Arrays, own.DataNode.Address
+
+	// Restore the addresses and directories.
+	cfg.Transfer = original.Transfer
+	cfg.RPC = original.RPC
+	cfg.HTTP = original.HTTP
+	cfg.Web.HTTPS = original.Web.HTTPS
+	cfg.DataNode.FS = original.DataNode.FS
+	cfg.DataNode.Volumes = original.DataNode.Volumes
+	cfg.DataNode.Arrays = original.DataNode.Arrays
+	cfg.DataNode.Address = original.DataNode.Address
+
 	cfg.Live = func(s *server.Server) *node.LiveSettings {
-		return config.NewReconfigurer(c, Bindings, s, reconfigurableDataNodeKeys[1:], nil) // all but the directories
+		// Leave out the first key, dfs.datanode.data.dir.
+		return config.NewReconfigurer(c, Bindings, s, reconfigurableDataNodeKeys[1:], nil)
 	}
 	return err
 }
@@ -93,29 +108,34 @@ var storageTypesByName = map[string]dfs.StorageType{
 
 // arrayPrefix matches an entry of dfs.datanode.data.dir that starts a RAID-5 array: an optional
 // storage type, then "raid5:".
-var arrayPrefix = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\[[^\]]*\]\s*)?raid5:`) })
+var arrayPrefix = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\[[^\]]*\]\s*)?raid5:`)
+})
 
 // parseDataDirsAndRAIDArrays parses the items of dfs.datanode.data.dir. An item with "raid5:"
 // starts an array, and the following directories are its disks, up to the next item that starts
 // with "raid5:" or a storage type such as [DISK].
-func parseDataDirsAndRAIDArrays(items []string) (dirs []blockstore.VolumeConfig, arrays []datanode.ArrayConfig, err error) {
+func parseDataDirsAndRAIDArrays(
+	items []string,
+) (dirs []blockstore.VolumeConfig, arrays []datanode.ArrayConfig, err error) {
 	var current *datanode.ArrayConfig // the RAID-5 array that the following directories belong to
 	for _, item := range items {
 		rest, spare := strings.CutPrefix(strings.TrimSpace(item), "spare=")
-		begin := arrayPrefix().FindStringSubmatch(rest)
-		if begin != nil {
-			rest = begin[1] + rest[len(begin[0]):]
+		arrayStart := arrayPrefix().FindStringSubmatch(rest)
+		if arrayStart != nil {
+			rest = arrayStart[1] + rest[len(arrayStart[0]):]
 		}
 		typeName, dir, err := config.ParseStorageDir(rest)
 		if err != nil {
 			return nil, nil, err
 		}
-		typ, ok := storageTypesByName[strings.ToUpper(typeName)]
+		storageType, ok := storageTypesByName[strings.ToUpper(typeName)]
 		if !ok {
 			return nil, nil, fmt.Errorf("%s: unknown storage type %s", item, typeName)
 		}
-		if begin != nil && !spare {
-			arrays = append(arrays, datanode.ArrayConfig{Type: typ})
+
+		if arrayStart != nil && !spare {
+			arrays = append(arrays, datanode.ArrayConfig{Type: storageType})
 			current = &arrays[len(arrays)-1]
 		} else if typeName != "" {
 			current = nil
@@ -126,15 +146,17 @@ func parseDataDirsAndRAIDArrays(items []string) (dirs []blockstore.VolumeConfig,
 			}
 			dir = filepath.ToSlash(dir)
 		}
+
 		switch {
 		case current != nil && spare:
 			current.Spares = append(current.Spares, array.Member{Dir: dir})
 		case current != nil:
 			current.Members = append(current.Members, array.Member{Dir: dir})
 		case spare:
-			return nil, nil, fmt.Errorf("%s: a spare must follow the members of its array: raid5:DIR,DIR,DIR,spare=DIR", item)
+			return nil, nil, fmt.Errorf("%s: a spare must follow the members of its array: "+
+				"raid5:DIR,DIR,DIR,spare=DIR", item)
 		default:
-			dirs = append(dirs, blockstore.VolumeConfig{Dir: dir, Type: typ})
+			dirs = append(dirs, blockstore.VolumeConfig{Dir: dir, Type: storageType})
 		}
 	}
 	return dirs, arrays, nil
@@ -143,14 +165,16 @@ func parseDataDirsAndRAIDArrays(items []string) (dirs []blockstore.VolumeConfig,
 // FormatDataDirValue joins volumes into one value for dfs.datanode.data.dir. A directory without a
 // storage type gets the prefix [DISK], or it would be parsed as a disk of a preceding RAID-5 array.
 func FormatDataDirValue(volumes []string) string {
-	var out []string
-	for _, v := range volumes {
-		if !strings.HasPrefix(v, "[") && !strings.HasPrefix(v, "spare=") && !arrayPrefix().MatchString(v) {
-			v = "[DISK]" + v
+	var items []string
+	for _, volume := range volumes {
+		hasPrefix := strings.HasPrefix(volume, "[") || strings.HasPrefix(volume, "spare=") ||
+			arrayPrefix().MatchString(volume)
+		if !hasPrefix {
+			volume = "[DISK]" + volume
 		}
-		out = append(out, v)
+		items = append(items, volume)
 	}
-	return strings.Join(out, ",")
+	return strings.Join(items, ",")
 }
 
 // fill stores the settings in cfg. With Kerberos, the user that the DataNode's principal maps to
@@ -163,16 +187,20 @@ func fill(c *config.Conf, cfg *server.Config) error {
 			return blockstore.Reservation(reserved(dir, t))
 		}
 	}
+
 	security, user, securityErr := c.DataNodeSecurity()
 	if security != nil {
 		cfg.Security = security
 		cfg.DataNode.Superuser = user
 	}
+
 	var groupsErr, accessErr, webErr error
 	cfg.Groups, groupsErr = c.CachedGroupMapping()
 	cfg.Access, accessErr = authorize.New(c.Conf, cfg.DataNode.Log)
-	cfg.Web, webErr = c.WebServerConfig(config.WithDefaultPort(c.String("dfs.datanode.https.address"), config.DefaultDataHTTPSPort))
+	httpsAddr := config.WithDefaultPort(c.String("dfs.datanode.https.address"), config.DefaultDataHTTPSPort)
+	cfg.Web, webErr = c.WebServerConfig(httpsAddr)
 	cfg.Hosts = append(cfg.Hosts, c.AllowedHTTPHosts()...)
-	cfg.Inside.Settings, cfg.WebHDFS.KeyServerTLS = c.EffectiveSettings, c.ClientTLSConfig
+	cfg.Inside.Settings = c.EffectiveSettings
+	cfg.WebHDFS.KeyServerTLS = c.ClientTLSConfig
 	return errors.Join(fillErr, reservedErr, securityErr, groupsErr, accessErr, webErr)
 }

@@ -48,11 +48,13 @@ func findBoundHost(cfg *server.Config) string {
 	if cfg.Web.Policy != node.HTTPSOnly {
 		addrs = append(addrs, cfg.HTTP)
 	}
+
 	// In a cluster of several machines, a web port on loopback is closed to clients on purpose.
 	addrs = slices.DeleteFunc(addrs, func(addr string) bool {
 		return config.IsLoopbackAddress(addr) && !config.IsLoopbackAddress(cfg.Transfer) &&
 			!slices.ContainsFunc(cfg.DataNode.NameNodes, config.IsLocalAddress)
 	})
+
 	for _, addr := range append(addrs, cfg.Transfer) {
 		host, _, _ := net.SplitHostPort(addr) // a disabled port has no host
 		if host != "" && host != "-" && !net.ParseIP(host).IsUnspecified() {
@@ -73,6 +75,7 @@ func resolveHost(host string) []string {
 	if ip := net.ParseIP(host); ip != nil {
 		return []string{ip.String()}
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), config.DNSTimeout)
 	defer cancel()
 	addrs, _ := systemResolver.LookupHost(ctx, host)
@@ -87,6 +90,7 @@ func canonicalHostname() string {
 	if err != nil {
 		return ""
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), config.DNSTimeout)
 	defer cancel()
 	addrs, _ := systemResolver.LookupHost(ctx, host) // if the lookup fails, the host name is used
@@ -99,6 +103,7 @@ func canonicalHostname() string {
 		if !strings.Contains(name, ".") || strings.HasPrefix(name, "localhost") {
 			continue
 		}
+
 		confirmed, _ := systemResolver.LookupHost(ctx, name)
 		if slices.Contains(confirmed, addr) {
 			return name

@@ -16,20 +16,27 @@ var reconfigurableDataNodeKeys = []config.ReconfigurableKey[*server.Server, data
 	{Name: "dfs.datanode.data.dir",
 		Apply: func(s *server.Server, c *datanode.Config) error {
 			if !s.HasSameRAIDArrays(c.Arrays) {
-				return errors.New("arrays can't be added or removed while the DataNode runs; dfsadmin -raidReplace replaces their disks")
+				return errors.New("arrays can't be added or removed while the DataNode runs; " +
+					"dfsadmin -raidReplace replaces their disks")
 			}
 			return s.DataNode().SetVolumes(c.Volumes)
 		}},
 	{Name: "dfs.datanode.balance.max.concurrent.moves",
-		Apply: config.WithNilError(func(s *server.Server, c *datanode.Config) { s.DataNode().SetMaxBalancerMoves(c.Limits.BalanceMoves) })},
+		Apply: config.WithNilError(func(s *server.Server, c *datanode.Config) {
+			s.DataNode().SetMaxBalancerMoves(c.Limits.BalanceMoves)
+		})},
 	{Name: "dfs.blockreport.intervalMsec",
-		Apply: config.WithNilError(func(s *server.Server, c *datanode.Config) { s.DataNode().SetReportInterval(c.Timeouts.Report) })},
+		Apply: config.WithNilError(func(s *server.Server, c *datanode.Config) {
+			s.DataNode().SetReportInterval(c.Timeouts.Report)
+		})},
 	{Name: "dfs.blockreport.split.threshold",
 		Apply: config.WithNilError(func(s *server.Server, c *datanode.Config) {
 			s.DataNode().SetBlockReportPartSize(c.Limits.ReportReplicas)
 		})},
 	{Name: "dfs.datanode.max.transfer.threads",
-		Apply: config.WithNilError(func(s *server.Server, c *datanode.Config) { s.SetMaxStreams(c.Limits.Streams) })},
+		Apply: config.WithNilError(func(s *server.Server, c *datanode.Config) {
+			s.SetMaxStreams(c.Limits.Streams)
+		})},
 	{Name: "dfs.datanode.data.transfer.bandwidthPerSec",
 		Apply: config.WithNilError(func(s *server.Server, c *datanode.Config) {
 			s.DataNode().SetTransferBandwidth(c.Limits.TransferBandwidth)
@@ -39,13 +46,14 @@ var reconfigurableDataNodeKeys = []config.ReconfigurableKey[*server.Server, data
 // dropFailedVolumesFromDataDirs removes failed volumes from a running DataNode's value of
 // dfs.datanode.data.dir, as HDFS does. The next reconfiguration then tries to add them again.
 func dropFailedVolumesFromDataDirs(s *server.Server, current map[string]string) {
-	broken := s.DataNode().FailedVolumeDirs()
-	if len(broken) == 0 {
+	failed := s.DataNode().FailedVolumeDirs()
+	if len(failed) == 0 {
 		return
 	}
-	left := slices.DeleteFunc(strings.Split(current["dfs.datanode.data.dir"], ","), func(item string) bool {
+
+	remaining := slices.DeleteFunc(strings.Split(current["dfs.datanode.data.dir"], ","), func(item string) bool {
 		_, dir, err := config.ParseStorageDir(item)
-		return err == nil && slices.Contains(broken, path.Clean(dir))
+		return err == nil && slices.Contains(failed, path.Clean(dir))
 	})
-	current["dfs.datanode.data.dir"] = strings.Join(left, ",")
+	current["dfs.datanode.data.dir"] = strings.Join(remaining, ",")
 }
