@@ -19,7 +19,7 @@ import (
 )
 
 // Bindings stores settings in namenode.Config, server.Config and ha.Options.
-var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConfig { return &c.WebHDFS.Write }, site.Bindings{
+var Bindings = config.BindReplacePolicy(webHDFSWriteConfig, site.Bindings{
 	"dfs.webhdfs.enabled": {
 		site.BindNegated(func(c *server.Config) *bool { return &c.WebHDFS.Disabled }),
 	},
@@ -66,20 +66,23 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.Bind(func(c *namenode.Config) *uint32 { return &c.Files.Defaults.BytesPerChecksum }),
 	},
 	"dfs.checksum.type": {
-		site.BindChoice(config.ChecksumTypes, func(c *namenode.Config) *dfs.ChecksumType { return &c.Files.Defaults.ChecksumType }),
+		site.BindChoice(config.ChecksumTypes,
+			func(c *namenode.Config) *dfs.ChecksumType { return &c.Files.Defaults.ChecksumType }),
 	},
 	"dfs.client-write-packet-size": {
 		site.BindFunc(func(c *namenode.Config, v int) error {
 			c.Files.Defaults.WritePacketSize = uint32(max(v, 1))
 			return nil
 		}),
-		site.BindWithZeroSubstitute(1, func(c *namenode.Config) *uint32 { return &c.Files.Defaults.WritePacketSize }),
+		site.BindWithZeroSubstitute(1,
+			func(c *namenode.Config) *uint32 { return &c.Files.Defaults.WritePacketSize }),
 	},
 	"fs.trash.interval": {
 		site.Bind(func(c *namenode.Config) *time.Duration { return &c.Files.Trash.Interval }),
 		site.BindFunc(func(c *namenode.Config, v time.Duration) error {
 			if v%time.Minute != 0 {
-				return errors.New("want whole minutes: clients support no other values, and below one minute they would delete files immediately")
+				return errors.New("want whole minutes: clients support no other values, " +
+					"and below one minute they would delete files immediately")
 			}
 			c.Files.Defaults.TrashInterval = int64(v / time.Minute)
 			return nil
@@ -113,7 +116,8 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		}),
 	},
 	"dfs.namenode.fs-limits.max-component-length": {
-		site.BindWithZeroSubstitute(dfs.MaxPathLength, func(c *namenode.Config) *int { return &c.Files.MaxComponent }),
+		site.BindWithZeroSubstitute(dfs.MaxPathLength,
+			func(c *namenode.Config) *int { return &c.Files.MaxComponent }),
 	},
 	"dfs.namenode.fs-limits.max-directory-items": {
 		site.Bind(func(c *namenode.Config) *int { return &c.Files.MaxItems }),
@@ -191,7 +195,8 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.Bind(func(c *server.Config) *[]string { return &c.IPProxyUsers }),
 	},
 	"dfs.namenode.accesstime.precision": {
-		site.BindWithZeroSubstitute(-1, func(c *namenode.Config) *time.Duration { return &c.Files.AccessTimePrecision }),
+		site.BindWithZeroSubstitute(-1,
+			func(c *namenode.Config) *time.Duration { return &c.Files.AccessTimePrecision }),
 	},
 	"dfs.namenode.safemode.threshold-pct": {
 		site.BindWithZeroSubstitute(-1, func(c *namenode.Config) *float64 { return &c.SafeMode.Threshold }),
@@ -200,7 +205,8 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.Bind(func(c *namenode.Config) *int { return &c.SafeMode.MinDatanodes }),
 	},
 	"dfs.namenode.safemode.extension": {
-		site.BindWithZeroSubstitute(-1, func(c *namenode.Config) *time.Duration { return &c.SafeMode.Extension }),
+		site.BindWithZeroSubstitute(-1,
+			func(c *namenode.Config) *time.Duration { return &c.SafeMode.Extension }),
 	},
 	"dfs.namenode.checkpoint.txns": {
 		site.Bind(func(c *namenode.Config) *int64 { return &c.Durable.CheckpointTxns }),
@@ -269,7 +275,8 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.BindWithZeroSubstitute(-1, func(c *namenode.Config) *int { return &c.Blocks.MaintenanceMin }),
 	},
 	"dfs.namenode.heartbeat.recheck-interval": {
-		site.BindWithZeroSubstitute(time.Millisecond, func(c *namenode.Config) *time.Duration { return &c.Blocks.Liveness.Recheck }),
+		site.BindWithZeroSubstitute(time.Millisecond,
+			func(c *namenode.Config) *time.Duration { return &c.Blocks.Liveness.Recheck }),
 	},
 	"dfs.namenode.stale.datanode.interval": {
 		site.Bind(func(c *namenode.Config) *time.Duration { return &c.Blocks.Liveness.Stale }),
@@ -290,7 +297,8 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.BindNegated(func(c *namenode.Config) *bool { return &c.Blocks.Place.IgnoreLoad }),
 	},
 	"dfs.namenode.redundancy.considerLoad.factor": {
-		site.BindWithZeroSubstitute(math.SmallestNonzeroFloat64, func(c *namenode.Config) *float64 { return &c.Blocks.Place.LoadFactor }),
+		site.BindWithZeroSubstitute(math.SmallestNonzeroFloat64,
+			func(c *namenode.Config) *float64 { return &c.Blocks.Place.LoadFactor }),
 	},
 	"dfs.namenode.block-placement.min-blocks-for.write": {
 		site.Bind(func(c *namenode.Config) *int { return &c.Blocks.Place.MinBlocks }),
@@ -341,7 +349,8 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		bindParityGroupField(func(f *raidgroup.Config) *time.Duration { return &f.Retry }),
 	},
 	"redoubt.raid.scrub.period": {
-		site.BindWithZeroSubstitute(-1, func(c *namenode.Config) *time.Duration { return &c.Files.Parity.ScrubPeriod }),
+		site.BindWithZeroSubstitute(-1,
+			func(c *namenode.Config) *time.Duration { return &c.Files.Parity.ScrubPeriod }),
 	},
 	"redoubt.ha.observer": {
 		site.Bind(func(c *ha.Options) *bool { return &c.Observer }),
@@ -395,6 +404,8 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.Bind(func(c *namenode.Config) *time.Duration { return &c.Files.KeyServer.Timeout }),
 	},
 })
+
+func webHDFSWriteConfig(c *server.Config) *client.WriteConfig { return &c.WebHDFS.Write }
 
 // bindParityGroupField makes a setting store its value in a field of raidgroup.Config, which
 // configures RAID-5 across DataNodes.

@@ -13,7 +13,9 @@ import (
 // ServerHTTPAddresses returns the HTTP addresses at which the cluster's servers may be running, or
 // their HTTPS addresses if the policy is HTTPS_ONLY. DataNode hosts come from the settings,
 // confDir's workers file and the include list in hostFiles. Unreadable settings are skipped.
-func ServerHTTPAddresses(c *config.Conf, confDir string, hostFiles *namenode.HostsConfig) (nameNodes, dataNodes []string) {
+func ServerHTTPAddresses(
+	c *config.Conf, confDir string, hostFiles *namenode.HostsConfig,
+) (nameNodes, dataNodes []string) {
 	authority := c.DefaultNameservice()
 	if authority == "" {
 		authority = c.String("dfs.namenode.rpc-address")
@@ -21,27 +23,31 @@ func ServerHTTPAddresses(c *config.Conf, confDir string, hostFiles *namenode.Hos
 	if u, err := url.Parse(c.DefaultFS()); authority == "" && err == nil {
 		authority = u.Host
 	}
-	secure, pages := c.HTTPPolicy() == node.HTTPSOnly, "dfs.datanode.http.address"
-	if secure {
-		pages = "dfs.datanode.https.address"
-	}
+	secure := c.HTTPPolicy() == node.HTTPSOnly
 	nameNodes, _ = c.NameNodeHTTPAddresses(authority, secure)
 
+	httpKey := "dfs.datanode.http.address"
+	if secure {
+		httpKey = "dfs.datanode.https.address"
+	}
 	machines := config.ReadWorkerHosts("", confDir)
 	if lists, err := namenode.ReadHostLists(hostFiles); err == nil {
 		machines = append(machines, lists.IncludedHosts()...)
 	}
-	for _, key := range []string{"dfs.datanode.hostname", "dfs.datanode.address", pages} {
+	for _, key := range []string{"dfs.datanode.hostname", "dfs.datanode.address", httpKey} {
 		if c.IsSet(key) {
 			machines = append(machines, c.String(key))
 		}
 	}
-	_, port, _ := net.SplitHostPort(c.String(pages)) // the port is "" if the HTTP server is disabled
+
+	_, port, _ := net.SplitHostPort(c.String(httpKey)) // the port is "" if the HTTP server is disabled
 	for _, machine := range machines {
 		host, _, _ := net.SplitHostPort(config.WithDefaultPort(machine, "0"))
-		if anywhere := host == "" || net.ParseIP(host).IsUnspecified(); secure && anywhere {
-			host = config.HostNameForPrincipal("") // use this machine's name, which its TLS certificate contains
-		} else if !secure && (anywhere || host == "localhost") {
+		isWildcard := host == "" || net.ParseIP(host).IsUnspecified()
+		if secure && isWildcard {
+			// Use this machine's name, which its TLS certificate contains.
+			host = config.HostNameForPrincipal("")
+		} else if !secure && (isWildcard || host == "localhost") {
 			host = "127.0.0.1"
 		}
 		dataNodes = append(dataNodes, net.JoinHostPort(host, port))

@@ -17,56 +17,59 @@ import (
 
 // HAOptions returns this NameNode's Raft options, or nil if it is the only NameNode.
 func HAOptions(c *config.Conf, log *slog.Logger) (*ha.Options, error) {
-	me := c.HAIdentity()
-	if me.IsStandalone() {
+	self := c.HAIdentity()
+	if self.IsStandalone() {
 		return nil, nil
 	}
-	list := "dfs.ha.namenodes." + me.Service
+
 	voter, err := votingJournalNodeAddr(c)
 	if err != nil {
 		return nil, err
 	}
-	opt := &ha.Options{Name: me.ID, First: me.AllIDs[0], Peers: map[string]string{}, Logger: log}
+
+	opt := &ha.Options{Name: self.ID, First: self.AllIDs[0], Peers: map[string]string{}, Logger: log}
 	if err := errors.Join(Bindings.Fill(c.Conf, opt), applyKerberosToRaftPeers(c, opt)); err != nil {
 		return nil, err
 	}
 	if voter != "" {
-		opt.Journal, opt.Peers[config.JournalNodeID] = config.JournalNodeID, voter
+		opt.Journal = config.JournalNodeID
+		opt.Peers[config.JournalNodeID] = voter
 	}
+
+	listKey := "dfs.ha.namenodes." + self.Service
 	idByAddr := map[string]string{}
-	for _, id := range me.AllIDs {
+	for _, id := range self.AllIDs {
 		addr, err := raftAddress(c, id)
 		if err != nil {
 			return nil, err
 		}
 		if other := idByAddr[addr]; other == id {
-			return nil, fmt.Errorf("%s lists %s twice", list, id)
+			return nil, fmt.Errorf("%s lists %s twice", listKey, id)
 		} else if other != "" {
-			return nil, fmt.Errorf(
-				"redoubt.ha.address: %s and %s would both be at %s: set redoubt.ha.address.%s.%s to another port",
-				other,
-				id,
-				addr,
-				me.Service,
-				id,
-			)
+			return nil, fmt.Errorf("redoubt.ha.address: %s and %s would both be at %s: "+
+				"set redoubt.ha.address.%s.%s to another port", other, id, addr, self.Service, id)
 		}
-		idByAddr[addr], opt.Peers[id] = id, addr
+		idByAddr[addr] = id
+		opt.Peers[id] = addr
 	}
+
 	if opt.Addr, err = resolveLocalRaftAddress(c, opt.Peers); err != nil {
-		return nil, fmt.Errorf("redoubt.ha.address.%s.%s: %w", me.Service, me.ID, err)
+		return nil, fmt.Errorf("redoubt.ha.address.%s.%s: %w", self.Service, self.ID, err)
 	}
-	opt.Peers[me.ID] = opt.Addr
+	opt.Peers[self.ID] = opt.Addr
 	opt.Listen = applyBindHost(opt.Addr, c.String("redoubt.ha.bind-host"))
-	if host, _, _ := net.SplitHostPort(opt.Addr); len(opt.Secret) == 0 && opt.Authenticate == nil && !net.ParseIP(host).IsLoopback() {
+
+	// Peers that other machines can reach must authenticate each other.
+	host, _, _ := net.SplitHostPort(opt.Addr)
+	authenticates := len(opt.Secret) > 0 || opt.Authenticate != nil
+	if !authenticates && !net.ParseIP(host).IsLoopback() {
 		opt.Secret = derivedRaftSecret(c)
-		if opt.Secret != nil {
-			log.Warn("redoubt.ha.secret.file is not set: any host that knows the nameservice can join the Raft group, as "+
-				"with Hadoop's JournalNodes",
-				"address", opt.Addr)
-			return opt, opt.Validate()
+		if opt.Secret == nil {
+			return nil, fmt.Errorf("redoubt.ha.secret.file is not set: NameNodes need a shared secret, "+
+				"because other machines can reach %s", opt.Addr)
 		}
-		return nil, fmt.Errorf("redoubt.ha.secret.file is not set: NameNodes need a shared secret, because other machines can reach %s", opt.Addr)
+		log.Warn("redoubt.ha.secret.file is not set: any host that knows the nameservice "+
+			"can join the Raft group, as with Hadoop's JournalNodes", "address", opt.Addr)
 	}
 	return opt, opt.Validate()
 }
@@ -77,6 +80,7 @@ func raftAddress(c *config.Conf, id string) (string, error) {
 	if addr, ok := c.Lookup("redoubt.ha.address" + suffix); ok && strings.TrimSpace(addr) != "" {
 		return config.WithDefaultPort(strings.TrimSpace(addr), config.DefaultRaftPort), nil
 	}
+
 	rpc, _ := c.Lookup("dfs.namenode.rpc-address" + suffix)
 	host, _, err := net.SplitHostPort(config.WithDefaultPort(strings.TrimSpace(rpc), config.DefaultRPCPort))
 	if err != nil || host == "" {
@@ -93,13 +97,15 @@ func readSecretFile(file string) ([]byte, error) {
 	if file == "" {
 		return nil, nil
 	}
+
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
 	text = bytes.TrimSpace(text)
 	if len(text) < minSecretLen {
-		return nil, fmt.Errorf("the secret has %d bytes: want at least %d, as from: head -c 32 /dev/urandom | base64", len(text), minSecretLen)
+		return nil, fmt.Errorf("the secret has %d bytes: want at least %d, "+
+			"as from: head -c 32 /dev/urandom | base64", len(text), minSecretLen)
 	}
 	return text, nil
 }
@@ -115,14 +121,19 @@ func resolveLocalRaftAddress(c *config.Conf, peers map[string]string) (string, e
 	if len(found) == 0 {
 		return "", fmt.Errorf("no address is known for %s", host)
 	}
+
+	// Prefer an IPv4 address.
 	ip := found[max(0, slices.IndexFunc(found, func(ip net.IP) bool { return ip.To4() != nil }))]
 	if ip.IsUnspecified() {
 		return "", fmt.Errorf("the other NameNodes can't reach %s: use this machine's address", host)
 	}
+
+	// The hosts file may map this machine's name to loopback, which peers on other hosts can't reach.
 	if ip.IsLoopback() && net.ParseIP(host) == nil && host != "localhost" {
 		for id, addr := range peers {
 			if other, _, _ := net.SplitHostPort(addr); other != host {
-				return "", fmt.Errorf("%s is %s on this machine, where %s at %s can't reach it: correct the hosts file, or set an address", host, ip, id, addr)
+				return "", fmt.Errorf("%s is %s on this machine, where %s at %s can't reach it: "+
+					"correct the hosts file, or set an address", host, ip, id, addr)
 			}
 		}
 	}
@@ -132,18 +143,20 @@ func resolveLocalRaftAddress(c *config.Conf, peers map[string]string) (string, e
 // applyKerberosToRaftPeers makes Raft peers authenticate each other with Kerberos, if it is
 // enabled.
 func applyKerberosToRaftPeers(c *config.Conf, opt *ha.Options) error {
-	s, err := c.NameNodeSecurity()
-	if s == nil {
+	security, err := c.NameNodeSecurity()
+	if security == nil {
 		return err
 	}
-	principals := []string{s.NameNodes, c.String("dfs.journalnode.kerberos.principal")}
+
+	principals := []string{security.NameNodes, c.String("dfs.journalnode.kerberos.principal")}
 	for _, key := range c.NamesWithPrefix("dfs.namenode.kerberos.principal." + c.HAIdentity().Service) {
 		principal, _ := c.Lookup(key)
 		principals = append(principals, principal)
 	}
-	peer := kerberos.Peer{Login: s.Login, Acceptor: s.RPC.Acceptor}
+
+	peer := kerberos.Peer{Login: security.Login, Acceptor: security.RPC.Acceptor}
 	for _, principal := range slices.DeleteFunc(principals, func(p string) bool { return p == "" }) {
-		peer.Others = append(peer.Others, s.Login.Config().WithDefaultRealm(strings.TrimSpace(principal)))
+		peer.Others = append(peer.Others, security.Login.Config().WithDefaultRealm(strings.TrimSpace(principal)))
 	}
 	opt.Authenticate = peer.Authenticate
 	return nil

@@ -21,12 +21,22 @@ import (
 func JournalNodeSettings() []string {
 	return []string{
 		"dfs.ha.namenode.id=" + config.JournalNodeID,
-		"dfs.namenode.name.dir=${dfs.journalnode.edits.dir}", "dfs.namenode.edits.dir=${dfs.journalnode.edits.dir}",
-		"dfs.namenode.http-address=${dfs.journalnode.http-address}", "dfs.namenode.http-bind-host=${dfs.journalnode.http-bind-host}",
-		"dfs.namenode.https-address=${dfs.journalnode.https-address}", "dfs.namenode.https-bind-host=${dfs.journalnode.https-bind-host}",
+		"dfs.namenode.name.dir=${dfs.journalnode.edits.dir}",
+		"dfs.namenode.edits.dir=${dfs.journalnode.edits.dir}",
+		"dfs.namenode.http-address=${dfs.journalnode.http-address}",
+		"dfs.namenode.http-bind-host=${dfs.journalnode.http-bind-host}",
+		"dfs.namenode.https-address=${dfs.journalnode.https-address}",
+		"dfs.namenode.https-bind-host=${dfs.journalnode.https-bind-host}",
 		"redoubt.ha.bind-host=${dfs.journalnode.rpc-bind-host}",
-		"dfs.namenode.rpc-address=127.0.0.1:0", "dfs.namenode.rpc-bind-host=", "dfs.namenode.servicerpc-address=", // a JournalNode serves no clients
-		"dfs.namenode.safemode.threshold-pct=0", "dfs.namenode.support.allow.format=true", // a JournalNode skips safe mode, and may always be formatted
+
+		// A JournalNode serves no clients.
+		"dfs.namenode.rpc-address=127.0.0.1:0",
+		"dfs.namenode.rpc-bind-host=",
+		"dfs.namenode.servicerpc-address=",
+
+		// A JournalNode skips safe mode, and may always be formatted.
+		"dfs.namenode.safemode.threshold-pct=0",
+		"dfs.namenode.support.allow.format=true",
 	}
 }
 
@@ -37,6 +47,7 @@ func journalNodeAddrs(c *config.Conf) (list []string) {
 	if !ok {
 		return nil
 	}
+
 	hosts, _, _ = strings.Cut(hosts, "/")
 	for addr := range strings.SplitSeq(hosts, ";") {
 		addr = strings.TrimSpace(addr)
@@ -60,38 +71,36 @@ func nameNodeHosts(c *config.Conf) (list []string) {
 // votingJournalNodeAddr returns the address of the JournalNode that joins the Raft group as a
 // tie-breaker. It returns "" if the number of NameNodes is odd, so that none is needed.
 func votingJournalNodeAddr(c *config.Conf) (string, error) {
-	n := len(c.HAIdentity().AllIDs)
-	if n%2 == 1 {
+	numNameNodes := len(c.HAIdentity().AllIDs)
+	if numNameNodes%2 == 1 {
 		return "", nil
 	}
-	if n == 0 {
-		return "", errors.New(
-			"the configuration lists no NameNodes in dfs.ha.namenodes.NAME: give the JournalNode the configuration of the two NameNodes in its Raft group",
-		)
+	if numNameNodes == 0 {
+		return "", errors.New("the configuration lists no NameNodes in dfs.ha.namenodes.NAME: " +
+			"give the JournalNode the configuration of the two NameNodes in its Raft group")
 	}
-	names, list := nameNodeHosts(c), journalNodeAddrs(c)
-	for _, addr := range list {
+
+	hosts, journalNodes := nameNodeHosts(c), journalNodeAddrs(c)
+	for _, addr := range journalNodes {
 		host, _, _ := net.SplitHostPort(addr)
-		if !slices.ContainsFunc(names, func(name string) bool { return isSameHost(name, host) }) {
+		if !slices.ContainsFunc(hosts, func(name string) bool { return isSameHost(name, host) }) {
 			return addr, nil
 		}
 	}
-	reason := fmt.Sprintf("dfs.ha.namenodes.%s has %d NameNodes, which tolerate no more failures than %d", c.HAIdentity().Service, n, n-1)
-	if n == 2 {
+
+	// No JournalNode can break a tie. Say why, and what to change.
+	reason := fmt.Sprintf("dfs.ha.namenodes.%s has %d NameNodes, which tolerate no more failures than %d",
+		c.HAIdentity().Service, numNameNodes, numNameNodes-1)
+	if numNameNodes == 2 {
 		reason = "a third Raft voter is missing: " + reason
 	}
-	if len(list) > 0 {
-		return "", fmt.Errorf(
-			"%s, and all JournalNodes of dfs.namenode.shared.edits.dir are on their machines: run a JournalNode on another machine, and add it there",
-			reason,
-		)
+	if len(journalNodes) > 0 {
+		return "", fmt.Errorf("%s, and all JournalNodes of dfs.namenode.shared.edits.dir are on their "+
+			"machines: run a JournalNode on another machine, and add it there", reason)
 	}
-	return "", fmt.Errorf(
-		"%s: list 3 or 5, or run a JournalNode on another machine and name it in dfs.namenode.shared.edits.dir, as qjournal://HOST:%s/%s",
-		reason,
-		config.DefaultRaftPort,
-		c.HAIdentity().Service,
-	)
+	return "", fmt.Errorf("%s: list 3 or 5, or run a JournalNode on another machine and name it in "+
+		"dfs.namenode.shared.edits.dir, as qjournal://HOST:%s/%s",
+		reason, config.DefaultRaftPort, c.HAIdentity().Service)
 }
 
 func isSameHost(a, b string) bool {
@@ -99,7 +108,9 @@ func isSameHost(a, b string) bool {
 		return true
 	}
 	ipsOfB := config.LookupIPs(b)
-	return slices.ContainsFunc(config.LookupIPs(a), func(ip net.IP) bool { return slices.ContainsFunc(ipsOfB, ip.Equal) })
+	return slices.ContainsFunc(config.LookupIPs(a), func(ip net.IP) bool {
+		return slices.ContainsFunc(ipsOfB, ip.Equal)
+	})
 }
 
 // derivedRaftSecret returns the default shared secret of the Raft peers, used if JournalNodes are
@@ -121,28 +132,38 @@ func IdleJournalNodeConfig(c *config.Conf) (*server.IdleJournalNode, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, port, err := net.SplitHostPort(config.WithDefaultPort(c.String("dfs.journalnode.rpc-address"), config.DefaultRaftPort))
+
+	rpcAddr := config.WithDefaultPort(c.String("dfs.journalnode.rpc-address"), config.DefaultRaftPort)
+	_, port, err := net.SplitHostPort(rpcAddr)
 	if err != nil {
 		return nil, fmt.Errorf("dfs.journalnode.rpc-address: %w", err)
 	}
 	isLocal := func(addr string) bool {
-		_, p, _ := net.SplitHostPort(addr)
-		return p == port && config.IsLocalAddress(addr)
+		_, addrPort, _ := net.SplitHostPort(addr)
+		return addrPort == port && config.IsLocalAddress(addr)
 	}
 	if voter != "" && isLocal(voter) {
 		return nil, nil
 	}
-	idle := &server.IdleJournalNode{HTTP: applyBindHost(c.String("dfs.journalnode.http-address"), c.String("dfs.journalnode.http-bind-host"))}
-	if idle.Web, err = c.WebServerConfig(applyBindHost(c.String("dfs.journalnode.https-address"), c.String("dfs.journalnode.https-bind-host"))); err != nil {
+
+	idle := &server.IdleJournalNode{
+		HTTP: applyBindHost(c.String("dfs.journalnode.http-address"), c.String("dfs.journalnode.http-bind-host")),
+	}
+	httpsAddr := applyBindHost(
+		c.String("dfs.journalnode.https-address"), c.String("dfs.journalnode.https-bind-host"))
+	if idle.Web, err = c.WebServerConfig(httpsAddr); err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(journalNodeAddrs(c), isLocal); i >= 0 && !slices.ContainsFunc(nameNodeHosts(c), config.IsLocalAddress) {
+	i := slices.IndexFunc(journalNodeAddrs(c), isLocal)
+	if i >= 0 && !slices.ContainsFunc(nameNodeHosts(c), config.IsLocalAddress) {
 		idle.RPC = applyBindHost(journalNodeAddrs(c)[i], c.String("dfs.journalnode.rpc-bind-host"))
 	}
+
 	others := "form the Raft group on their own"
 	if voter != "" {
 		others = "form a Raft group with the JournalNode at " + voter
 	}
-	idle.Reason = fmt.Sprintf("the NameNodes %s store the edit log and %s", strings.Join(c.HAIdentity().AllIDs, ", "), others)
+	idle.Reason = fmt.Sprintf("the NameNodes %s store the edit log and %s",
+		strings.Join(c.HAIdentity().AllIDs, ", "), others)
 	return idle, nil
 }

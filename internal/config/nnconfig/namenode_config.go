@@ -29,29 +29,36 @@ func Load(from site.Sources) (*config.Conf, error) {
 // ServerConfig configures a NameNode and its listeners. The error lists all bad settings.
 func ServerConfig(c *config.Conf, log *slog.Logger) (server.Config, error) {
 	cfg := server.Config{NameNode: namenode.Config{Superuser: c.User(), Log: log}}
-	fillErr, nameNodeErr := fillServerConfig(c, &cfg), fillNameNodeConfig(c, &cfg.NameNode)
-	var groupErr, rpcErr, invalid error
+	fillErr := fillServerConfig(c, &cfg)
+	nameNodeErr := fillNameNodeConfig(c, &cfg.NameNode)
+
+	var groupErr, rpcErr, validateErr error
 	cfg.NameNode.Group, groupErr = HAOptions(c, log)
 	cfg.RPC, rpcErr = rpcAddress(c)
-	if a := c.String("dfs.namenode.servicerpc-address"); a != "" {
-		cfg.Service = applyBindHost(config.WithDefaultPort(a, config.DefaultRPCPort), c.String("dfs.namenode.servicerpc-bind-host"))
+	if addr := c.String("dfs.namenode.servicerpc-address"); addr != "" {
+		addr = config.WithDefaultPort(addr, config.DefaultRPCPort)
+		cfg.Service = applyBindHost(addr, c.String("dfs.namenode.servicerpc-bind-host"))
 	}
-	cfg.HTTP = applyBindHost(config.WithDefaultPort(c.String("dfs.namenode.http-address"), config.DefaultHTTPPort), c.String("dfs.namenode.http-bind-host"))
+	httpAddr := config.WithDefaultPort(c.String("dfs.namenode.http-address"), config.DefaultHTTPPort)
+	cfg.HTTP = applyBindHost(httpAddr, c.String("dfs.namenode.http-bind-host"))
 	cfg.Peers = listNameNodesFunc(c)
+
 	if nameNodeErr == nil && groupErr == nil { // validate only if no earlier error has left fields unset
-		invalid = cfg.Validate()
+		validateErr = cfg.Validate()
 	}
-	return cfg, config.JoinDistinctErrors(fillErr, nameNodeErr, groupErr, rpcErr, invalid)
+	return cfg, config.JoinDistinctErrors(fillErr, nameNodeErr, groupErr, rpcErr, validateErr)
 }
 
 // fillServerConfig stores the settings in cfg, except the RPC and HTTP addresses and cfg.NameNode.
 func fillServerConfig(c *config.Conf, cfg *server.Config) error {
 	var webErr, securityErr, accessErr error
 	fillErr := c.FillServer(Bindings, cfg)
-	cfg.Web, webErr = c.WebServerConfig(
-		applyBindHost(config.WithDefaultPort(c.String("dfs.namenode.https-address"), config.DefaultHTTPSPort), c.String("dfs.namenode.https-bind-host")),
-	)
-	cfg.Hosts, cfg.WebHDFS.KeyServerTLS = append(cfg.Hosts, c.AllowedHTTPHosts()...), c.ClientTLSConfig
+
+	httpsAddr := config.WithDefaultPort(c.String("dfs.namenode.https-address"), config.DefaultHTTPSPort)
+	cfg.Web, webErr = c.WebServerConfig(applyBindHost(httpsAddr, c.String("dfs.namenode.https-bind-host")))
+	cfg.Hosts = append(cfg.Hosts, c.AllowedHTTPHosts()...)
+	cfg.WebHDFS.KeyServerTLS = c.ClientTLSConfig
+
 	cfg.Live = NewReconfigurer(c)
 	cfg.Inside.Settings = c.EffectiveSettings
 	cfg.Security, securityErr = c.NameNodeSecurity()
@@ -84,15 +91,20 @@ func fillNameNodeConfig(c *config.Conf, cfg *namenode.Config) error {
 	if err != nil {
 		return err
 	}
+
 	cfg.Hosts.ReadFile = os.ReadFile
 	cfg.Reread = func(apply func(*namenode.Config) error, names ...string) error {
 		return reloadNameNodeSettings(c, apply, names...)
 	}
 	cfg.Files.KeyServer.TLS = c.ClientTLSConfig
 	cfg.Hosts.Resolve = namenode.ResolveDNS
-	if d := &cfg.Durable; slices.Equal(slices.Sorted(slices.Values(cfg.NameDirs)), slices.Sorted(slices.Values(d.EditsDirs))) {
-		d.EditsDirs = nil // no separate edits directories: use the name directories
+
+	nameDirs := slices.Sorted(slices.Values(cfg.NameDirs))
+	editsDirs := slices.Sorted(slices.Values(cfg.Durable.EditsDirs))
+	if slices.Equal(nameDirs, editsDirs) {
+		cfg.Durable.EditsDirs = nil // no separate edits directories: use the name directories
 	}
+
 	if !c.KerberosEnabled() {
 		return nil
 	}
@@ -108,11 +120,16 @@ func fillNameNodeConfig(c *config.Conf, cfg *namenode.Config) error {
 // ApplySettings is ServerConfig for a minicluster's NameNode. The addresses and directories in cfg
 // stay unchanged, as do the fields whose keys are unset.
 func ApplySettings(c *config.Conf, cfg *server.Config) error {
-	own := *cfg
+	original := *cfg
 	err := config.JoinDistinctErrors(fillServerConfig(c, cfg), fillNameNodeConfig(c, &cfg.NameNode))
-	cfg.Web.HTTPS = own.Web.HTTPS
+
+	// Restore the addresses and directories.
+	cfg.Web.HTTPS = original.Web.HTTPS
 	nn := &cfg.NameNode
-	nn.FS, nn.NameDirs, nn.Durable.EditsDirs = own.NameNode.FS, own.NameNode.NameDirs, own.NameNode.Durable.EditsDirs
+	nn.FS = original.NameNode.FS
+	nn.NameDirs = original.NameNode.NameDirs
+	nn.Durable.EditsDirs = original.NameNode.Durable.EditsDirs
+
 	if err == nil && nn.Group != nil {
 		err = applyKerberosToRaftPeers(c, nn.Group)
 	}
@@ -125,19 +142,27 @@ func listNameNodesFunc(c *config.Conf) func() []server.Peer {
 	if c.HAIdentity().IsStandalone() {
 		return nil
 	}
+
 	service := c.HAIdentity().Service
-	rpc, rpcErr := c.NameNodeRPCAddresses(service)
-	web, webErr := c.NameNodeHTTPAddresses(service, false)
-	secure, secureErr := c.NameNodeHTTPAddresses(service, true)
-	if rpcErr != nil || webErr != nil || secureErr != nil {
+	rpcAddrs, rpcErr := c.NameNodeRPCAddresses(service)
+	httpAddrs, httpErr := c.NameNodeHTTPAddresses(service, false)
+	httpsAddrs, httpsErr := c.NameNodeHTTPAddresses(service, true)
+	if rpcErr != nil || httpErr != nil || httpsErr != nil {
 		return nil
 	}
-	list := make([]server.Peer, len(rpc))
+
+	peers := make([]server.Peer, len(rpcAddrs))
 	for i, id := range c.NameNodeIDs(service) {
 		public, _ := c.Lookup("redoubt.external.public.address." + service + "." + id)
-		list[i] = server.Peer{Name: id, RPC: rpc[i], HTTP: web[i], HTTPS: secure[i], Public: strings.TrimSpace(public)}
+		peers[i] = server.Peer{
+			Name:   id,
+			RPC:    rpcAddrs[i],
+			HTTP:   httpAddrs[i],
+			HTTPS:  httpsAddrs[i],
+			Public: strings.TrimSpace(public),
+		}
 	}
-	return func() []server.Peer { return list }
+	return func() []server.Peer { return peers }
 }
 
 // rpcAddress returns the NameNode's RPC listen address: dfs.namenode.rpc-address, or else the
@@ -145,16 +170,19 @@ func listNameNodesFunc(c *config.Conf) func() []server.Peer {
 func rpcAddress(c *config.Conf) (string, error) {
 	addr := c.String("dfs.namenode.rpc-address")
 	if addr == "" {
-		list, err := c.DefaultFSNameNodeAddresses("dfs.namenode.rpc-address")
+		addrs, err := c.DefaultFSNameNodeAddresses("dfs.namenode.rpc-address")
 		if err != nil {
 			return "", err
 		}
-		if len(list) != 1 {
-			return "", fmt.Errorf("fs.defaultFS: %s has %d NameNodes: set dfs.namenode.rpc-address to this one's", c.DefaultFS(), len(list))
+		if len(addrs) != 1 {
+			return "", fmt.Errorf("fs.defaultFS: %s has %d NameNodes: set dfs.namenode.rpc-address to this one's",
+				c.DefaultFS(), len(addrs))
 		}
-		addr = list[0]
+		addr = addrs[0]
 	}
-	return applyBindHost(config.WithDefaultPort(addr, config.DefaultRPCPort), c.String("dfs.namenode.rpc-bind-host")), nil
+
+	addr = config.WithDefaultPort(addr, config.DefaultRPCPort)
+	return applyBindHost(addr, c.String("dfs.namenode.rpc-bind-host")), nil
 }
 
 // applyBindHost returns addr with its host replaced by the bind host, if one is set.

@@ -19,6 +19,7 @@ func configureRackLookupFromTable(c *namenode.Config, file string) error {
 	if file == "" {
 		return nil
 	}
+
 	var mu sync.Mutex // mu guards the rack table and its modTime
 	table := namenode.NewHostTable[string](nil, nil)
 	var modTime time.Time
@@ -27,6 +28,7 @@ func configureRackLookupFromTable(c *namenode.Config, file string) error {
 		if err != nil || info.ModTime().Equal(modTime) {
 			return err
 		}
+
 		data, err := os.ReadFile(file)
 		if err != nil {
 			return err
@@ -39,14 +41,16 @@ func configureRackLookupFromTable(c *namenode.Config, file string) error {
 		modTime = info.ModTime()
 		return nil
 	}
+
 	log := c.Log
-	c.Topology = func(d dfs.DataNodeID) string {
+	c.Topology = func(dataNode dfs.DataNodeID) string {
 		mu.Lock()
 		defer mu.Unlock()
+
 		if err := reload(); err != nil {
 			log.Warn("cannot reload the rack table; keeping the previous one", "err", err)
 		}
-		if racks := table.Lookup(d); len(racks) > 0 {
+		if racks := table.Lookup(dataNode); len(racks) > 0 {
 			return racks[0]
 		}
 		return blockmanager.DefaultRack
@@ -60,26 +64,32 @@ func configureRackLookupFromScript(c *namenode.Config, script string) error {
 	if script == "" {
 		return nil
 	}
+
 	log := c.Log
 	// Only warn if the topology script is missing. It is tried again whenever a DataNode registers.
 	if _, err := exec.LookPath(script); err != nil && log != nil {
-		log.Warn("cannot run net.topology.script.file.name; DataNodes get the default rack until it works", "err", err)
+		log.Warn("cannot run net.topology.script.file.name; DataNodes get the default rack until it works",
+			"err", err)
 	}
+
 	var cache sync.Map // caches the rack of each address
-	c.Topology = func(d dfs.DataNodeID) string {
-		if rack, ok := cache.Load(d.IP); ok {
+	c.Topology = func(dataNode dfs.DataNodeID) string {
+		if rack, ok := cache.Load(dataNode.IP); ok {
 			return rack.(string)
 		}
-		out, err := exec.Command(script, d.IP).Output()
+
+		out, err := exec.Command(script, dataNode.IP).Output()
 		var rack string
 		if err == nil {
 			rack, err = blockmanager.NormalizeRackName(strings.TrimSpace(string(out)))
 		}
 		if err != nil {
-			log.Warn("the topology script returned no rack; using the default rack", "script", script, "address", d.IP, "output", string(out), "err", err)
+			log.Warn("the topology script returned no rack; using the default rack",
+				"script", script, "address", dataNode.IP, "output", string(out), "err", err)
 			return ""
 		}
-		cache.Store(d.IP, rack)
+
+		cache.Store(dataNode.IP, rack)
 		return rack
 	}
 	return nil

@@ -13,16 +13,26 @@ import (
 // reconfigurableNameNodeKeys are the NameNode settings that dfsadmin -reconfig can change.
 var reconfigurableNameNodeKeys = []config.ReconfigurableKey[*namenode.NameNode, namenode.Config]{
 	{Name: "dfs.block.invalidate.limit",
-		Apply: reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.InvalidateLimit = to.Repair.InvalidateLimit })},
+		Apply: reconfigureBlockManagerFunc(func(current, wanted *blockmanager.Config) {
+			current.Repair.InvalidateLimit = wanted.Repair.InvalidateLimit
+		})},
 	// DataNodes learn a new heartbeat interval when they next register.
 	{Name: "dfs.heartbeat.interval",
-		Apply: reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Liveness.Heartbeat = to.Liveness.Heartbeat })},
+		Apply: reconfigureBlockManagerFunc(func(current, wanted *blockmanager.Config) {
+			current.Liveness.Heartbeat = wanted.Liveness.Heartbeat
+		})},
 	{Name: "dfs.namenode.block-placement.min-blocks-for.write",
-		Apply: reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Place.MinBlocks = to.Place.MinBlocks })},
+		Apply: reconfigureBlockManagerFunc(func(current, wanted *blockmanager.Config) {
+			current.Place.MinBlocks = wanted.Place.MinBlocks
+		})},
 	{Name: "dfs.namenode.heartbeat.recheck-interval",
-		Apply: reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Liveness.Recheck = to.Liveness.Recheck })},
+		Apply: reconfigureBlockManagerFunc(func(current, wanted *blockmanager.Config) {
+			current.Liveness.Recheck = wanted.Liveness.Recheck
+		})},
 	{Name: "dfs.namenode.reconstruction.pending.timeout-sec",
-		Apply: reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.PendingTimeout = to.Repair.PendingTimeout })},
+		Apply: reconfigureBlockManagerFunc(func(current, wanted *blockmanager.Config) {
+			current.Repair.PendingTimeout = wanted.Repair.PendingTimeout
+		})},
 	{Name: "dfs.namenode.replication.max-streams",
 		Apply: reconfigureBlockManagerFunc(copyRepairRateLimits)},
 	{Name: "dfs.namenode.replication.max-streams-hard-limit",
@@ -30,17 +40,23 @@ var reconfigurableNameNodeKeys = []config.ReconfigurableKey[*namenode.NameNode, 
 	{Name: "dfs.namenode.replication.work.multiplier.per.iteration",
 		Apply: reconfigureBlockManagerFunc(copyRepairRateLimits)},
 	{Name: "fs.protected.directories",
-		Apply: config.WithNilError(func(n *namenode.NameNode, c *namenode.Config) { n.SetProtectedDirs(c.Files.Guards.Protected) })},
+		Apply: config.WithNilError(func(n *namenode.NameNode, c *namenode.Config) {
+			n.SetProtectedDirs(c.Files.Guards.Protected)
+		})},
 }
 
-func copyRepairRateLimits(c, to *blockmanager.Config) { c.Repair.CopyRateLimits(&to.Repair) }
+func copyRepairRateLimits(current, wanted *blockmanager.Config) {
+	current.Repair.CopyRateLimits(&wanted.Repair)
+}
 
 // reconfigureBlockManagerFunc returns a function that changes one block manager setting on a
 // running NameNode.
-func reconfigureBlockManagerFunc(set func(c, to *blockmanager.Config)) func(*namenode.NameNode, *namenode.Config) error {
+func reconfigureBlockManagerFunc(
+	set func(current, wanted *blockmanager.Config),
+) func(*namenode.NameNode, *namenode.Config) error {
 	return func(n *namenode.NameNode, c *namenode.Config) error {
-		to := c.Blocks.WithDefaults()
-		return n.ReconfigureBlockManager(func(c *blockmanager.Config) { set(c, &to) })
+		wanted := c.Blocks.WithDefaults()
+		return n.ReconfigureBlockManager(func(current *blockmanager.Config) { set(current, &wanted) })
 	}
 }
 
@@ -59,6 +75,7 @@ func reloadNameNodeSettings(c *config.Conf, apply func(*namenode.Config) error, 
 	if err != nil {
 		return err
 	}
+
 	cfg := namenode.Config{Hosts: namenode.HostsConfig{ReadFile: os.ReadFile, Resolve: namenode.ResolveDNS}}
 	for _, name := range names {
 		if err := Bindings.FillOne(fresh, name, &cfg); err != nil {
@@ -72,6 +89,7 @@ func reloadNameNodeSettings(c *config.Conf, apply func(*namenode.Config) error, 
 		}
 		names = append(names, fresh.NamesWithPrefix(config.GroupMappingKey)...)
 	}
+
 	if err := apply(&cfg); err != nil {
 		return err
 	}
