@@ -69,7 +69,7 @@ const maxDuration = 50 * 365 * 24 * time.Hour
 
 // AllowedValues describes the valid values, for error messages.
 func (k *Key) AllowedValues() string {
-	var s string
+	var description string
 	switch k.Kind {
 	case String:
 		if k.Unsupported != "" {
@@ -80,32 +80,34 @@ func (k *Key) AllowedValues() string {
 		}
 		return "text"
 	case Int:
-		s = "an integer"
+		description = "an integer"
 	case Bool:
 		return "true or false"
 	case Float:
-		s = "a number"
+		description = "a number"
 	case Size:
-		s = "a size such as 4096, 64k, 128m or 1g"
+		description = "a size such as 4096, 64k, 128m or 1g"
 	case Duration:
-		s = fmt.Sprintf("a duration such as 500ms, 30s, 10m, 6h or 7d (a bare number means %s)", timeUnitName(k.Unit))
+		description = fmt.Sprintf("a duration such as 500ms, 30s, 10m, 6h or 7d (a bare number means %s)",
+			timeUnitName(k.Unit))
 	case List:
 		return "a list a,b,c"
 	}
+
 	lo, hi := k.minAndMaxValues()
 	switch {
 	case hi < math.Inf(1):
-		s += fmt.Sprintf(" from %s to %s", formatFloat(lo), formatFloat(hi))
+		description += fmt.Sprintf(" from %s to %s", formatFloat(lo), formatFloat(hi))
 	case lo > math.Inf(-1):
-		s += " of at least " + formatFloat(lo)
+		description += " of at least " + formatFloat(lo)
 	}
-	return s
+	return description
 }
 
 func formatFloat(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
-func timeUnitName(u time.Duration) string {
-	switch u {
+func timeUnitName(unit time.Duration) string {
+	switch unit {
 	case time.Millisecond:
 		return "milliseconds"
 	case time.Minute:
@@ -134,40 +136,42 @@ func (k *Key) isValueInRange(v float64) bool {
 	return v >= lo && v <= hi // NaN fails both comparisons, so it is out of range
 }
 
-func (k *Key) parseValue(text string) (v parsedValue, ok bool) {
-	v.text = number.TrimLikeJava(text)
+func (k *Key) parseValue(text string) (value parsedValue, ok bool) {
+	value.text = number.TrimLikeJava(text)
 	var err error
 	switch k.Kind {
 	case String:
-		ok = len(k.OneOf) == 0 && k.Unsupported == "" || k.Unsupported != "" && v.text == ""
-		for _, o := range k.OneOf {
-			ok = ok || strings.EqualFold(o, v.text)
+		acceptsAny := len(k.OneOf) == 0 && k.Unsupported == ""
+		leavesFeatureOff := k.Unsupported != "" && value.text == ""
+		ok = acceptsAny || leavesFeatureOff
+		for _, allowed := range k.OneOf {
+			ok = ok || strings.EqualFold(allowed, value.text)
 		}
-		return v, ok
+		return value, ok
 	case Int:
-		v.num, err = number.ParseIntProperty(v.text, 64)
-		return v, err == nil && k.isValueInRange(float64(v.num))
+		value.num, err = number.ParseIntProperty(value.text, 64)
+		return value, err == nil && k.isValueInRange(float64(value.num))
 	case Bool:
-		if strings.EqualFold(v.text, "true") {
-			v.num = 1
+		if strings.EqualFold(value.text, "true") {
+			value.num = 1
 		}
-		return v, v.num == 1 || strings.EqualFold(v.text, "false")
+		return value, value.num == 1 || strings.EqualFold(value.text, "false")
 	case Float:
-		v.float, err = number.ParseFloat(v.text)
-		return v, err == nil && k.isValueInRange(v.float)
+		value.float, err = number.ParseFloat(value.text)
+		return value, err == nil && k.isValueInRange(value.float)
 	case Size:
-		v.num, err = number.ParseSize(v.text)
-		return v, err == nil && k.isValueInRange(float64(v.num))
+		value.num, err = number.ParseSize(value.text)
+		return value, err == nil && k.isValueInRange(float64(value.num))
 	case Duration:
 		unit := max(k.Unit, 1)
-		d, err := number.ParseDuration(v.text, unit)
-		v.num = int64(min(d, maxDuration))
-		return v, err == nil && k.isValueInRange(float64(d)/float64(unit))
+		d, err := number.ParseDuration(value.text, unit)
+		value.num = int64(min(d, maxDuration))
+		return value, err == nil && k.isValueInRange(float64(d)/float64(unit))
 	case List:
-		v.list = splitList(text)
-		return v, true
+		value.list = splitList(text)
+		return value, true
 	}
-	return v, false
+	return value, false
 }
 
 func splitList(text string) (list []string) {

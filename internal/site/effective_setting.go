@@ -16,12 +16,12 @@ type EffectiveSetting struct {
 // DescribeSetting returns the effective value and origin of a setting.
 func (c *Conf) DescribeSetting(name string) EffectiveSetting {
 	value, _ := c.Lookup(name)
-	v := c.values[name]
-	s := EffectiveSetting{Name: name, Value: value, Source: c.Origin(name), Final: v.final}
-	if v.line > 0 {
-		s.Source = fmt.Sprintf("%s:%d", v.file, v.line)
+	configured := c.values[name]
+	effective := EffectiveSetting{Name: name, Value: value, Source: c.Origin(name), Final: configured.final}
+	if configured.line > 0 {
+		effective.Source = fmt.Sprintf("%s:%d", configured.file, configured.line)
 	}
-	return s
+	return effective
 }
 
 // DescribeAllSettings returns the value and origin of each setting, sorted by name. An unset
@@ -34,11 +34,12 @@ func (c *Conf) DescribeAllSettings(include func(*Key) bool) []EffectiveSetting {
 		}
 	}
 	slices.SortFunc(names, strings.Compare)
-	out := make([]EffectiveSetting, len(names))
+
+	settings := make([]EffectiveSetting, len(names))
 	for i, name := range names {
-		out[i] = c.DescribeSetting(name)
+		settings[i] = c.DescribeSetting(name)
 	}
-	return out
+	return settings
 }
 
 func (c *Conf) hasExplicitValue(name string) bool {

@@ -15,8 +15,9 @@ import (
 // precedence. A relative file name is resolved against the configuration directories. A missing
 // file is ignored. Invalid values yield *Errors.
 func (c *Conf) WithKeysFromExtraFile(name, prefix string) (*Conf, error) {
-	own := *c
-	own.values = maps.Clone(c.values)
+	extended := *c
+	extended.values = maps.Clone(c.values)
+
 	dirs := c.confDirs()
 	if filepath.IsAbs(name) {
 		dirs = []string{""}
@@ -27,24 +28,25 @@ func (c *Conf) WithKeysFromExtraFile(name, prefix string) (*Conf, error) {
 		if err != nil && (p.included || !errors.Is(err, fs.ErrNotExist)) {
 			return nil, err
 		}
-		for _, s := range props {
-			if strings.HasPrefix(s.name, prefix) && own.values[s.name].file != CommandLine {
-				own.setUnlessFinal(s.name, s.setting)
+		for _, prop := range props {
+			if strings.HasPrefix(prop.name, prefix) && extended.values[prop.name].file != CommandLine {
+				extended.setUnlessFinal(prop.name, prop.setting)
 			}
 		}
 	}
+
 	var faults []ValueError
 	for i := range c.table {
 		if k := &c.table[i]; strings.HasPrefix(k.Name, prefix) {
-			if _, f := own.expandAndParseValue(k); f != nil {
-				faults = append(faults, *f)
+			if _, fault := extended.expandAndParseValue(k); fault != nil {
+				faults = append(faults, *fault)
 			}
 		}
 	}
 	if len(faults) > 0 {
 		return nil, &Errors{Faults: faults}
 	}
-	return &own, nil
+	return &extended, nil
 }
 
 // confDirs returns the directories that hold the site files.
@@ -78,12 +80,12 @@ func (c *Conf) LookupEnv(name string) (string, bool) { return c.getenv(name) }
 // the matching setting with the second prefix. Values are not validated until Bindings.Fill reads
 // them.
 func (c *Conf) WithKeyPrefixRemapped(from, to string) *Conf {
-	own := *c
-	own.values = maps.Clone(c.values)
+	remapped := *c
+	remapped.values = maps.Clone(c.values)
 	for name, value := range c.values {
 		if strings.HasPrefix(name+".", from+".") {
-			own.values[to+name[len(from):]] = value
+			remapped.values[to+name[len(from):]] = value
 		}
 	}
-	return &own
+	return &remapped
 }

@@ -41,20 +41,21 @@ func (b Bindings) fill(c *Conf, keys []Key, target any) error {
 	return nil
 }
 
-func (b Bindings) fillKey(c *Conf, k *Key, target any) *ValueError {
-	hasValue := k.Default != "" || c.IsSet(k.Name)
-	applies := func(f Field) bool { return f.matches(target) && (hasValue || f.always) }
-	if !slices.ContainsFunc(b[k.Name], applies) {
+func (b Bindings) fillKey(c *Conf, key *Key, target any) *ValueError {
+	hasValue := key.Default != "" || c.IsSet(key.Name)
+	applies := func(field Field) bool { return field.matches(target) && (hasValue || field.always) }
+	if !slices.ContainsFunc(b[key.Name], applies) {
 		return nil
 	}
-	v, fault := c.expandAndParseValue(k)
-	for _, f := range b[k.Name] {
-		if !applies(f) || fault != nil && !f.anyText {
+
+	value, fault := c.expandAndParseValue(key)
+	for _, field := range b[key.Name] {
+		if !applies(field) || fault != nil && !field.anyText {
 			continue
 		}
-		if err := f.store(target, v); err != nil {
-			fault = c.newValueError(k, v.text, err.Error())
-		} else if f.anyText {
+		if err := field.store(target, value); err != nil {
+			fault = c.newValueError(key, value.text, err.Error())
+		} else if field.anyText {
 			fault = nil
 		}
 	}
@@ -65,10 +66,10 @@ func (b Bindings) fillKey(c *Conf, k *Key, target any) *ValueError {
 // in a file. It prefers a value other than 0, and returns "" if no field of theirs can be read.
 func (b Bindings) Format(k *Key, configs ...any) string {
 	text := ""
-	for _, f := range b[k.Name] {
+	for _, field := range b[k.Name] {
 		for _, config := range configs {
-			if f.format != nil && f.matches(config) && (text == "" || text == "0") {
-				text = f.format(config, k)
+			if field.format != nil && field.matches(config) && (text == "" || text == "0") {
+				text = field.format(config, k)
 			}
 		}
 	}
@@ -94,43 +95,50 @@ type Value interface {
 
 // Bind makes a setting store its value in a field of struct T. The callback selects the field.
 func Bind[T any, V Value](field func(*T) *V) Field {
-	return Field{matches: isPointerTo[T],
+	return Field{
+		matches: isPointerTo[T],
 		store: func(target any, v parsedValue) error {
 			v.storeInVariable(field(target.(*T)))
 			return nil
 		},
-		format: func(target any, k *Key) string { return k.formatValue(*field(target.(*T))) }}
+		format: func(target any, k *Key) string { return k.formatValue(*field(target.(*T))) },
+	}
 }
 
 // BindWithZeroSubstitute is like Bind, but if the configured value is 0 it stores a substitute,
 // usually -1. Use it for a field in which 0 would mean "use the default".
-func BindWithZeroSubstitute[T any, V int | int64 | uint32 | float64 | time.Duration](substitute V, field func(*T) *V) Field {
-	f := Bind(field)
-	f.store = func(target any, v parsedValue) error {
-		to := field(target.(*T))
-		v.storeInVariable(to)
-		if *to == 0 {
-			*to = substitute
+func BindWithZeroSubstitute[T any, V int | int64 | uint32 | float64 | time.Duration](
+	substitute V, field func(*T) *V,
+) Field {
+	binding := Bind(field)
+	binding.store = func(target any, v parsedValue) error {
+		ptr := field(target.(*T))
+		v.storeInVariable(ptr)
+		if *ptr == 0 {
+			*ptr = substitute
 		}
 		return nil
 	}
-	return f
+	return binding
 }
 
 // BindNegated makes a boolean setting store its negation, so that a zero field means "enabled".
 func BindNegated[T any](field func(*T) *bool) Field {
-	return Field{matches: isPointerTo[T],
+	return Field{
+		matches: isPointerTo[T],
 		store: func(target any, v parsedValue) error {
 			*field(target.(*T)) = v.num == 0
 			return nil
 		},
-		format: func(target any, k *Key) string { return strconv.FormatBool(!*field(target.(*T))) }}
+		format: func(target any, k *Key) string { return strconv.FormatBool(!*field(target.(*T))) },
+	}
 }
 
 // BindChoice makes a setting store an enum value in a struct field. choices maps each allowed word
 // to its enum value. Matching is case-insensitive.
 func BindChoice[T any, V comparable](choices map[string]V, field func(*T) *V) Field {
-	return Field{matches: isPointerTo[T],
+	return Field{
+		matches: isPointerTo[T],
 		store: func(target any, v parsedValue) error {
 			for word, value := range choices {
 				if strings.EqualFold(word, v.text) {
@@ -146,16 +154,20 @@ func BindChoice[T any, V comparable](choices map[string]V, field func(*T) *V) Fi
 				}
 			}
 			return ""
-		}}
+		},
+	}
 }
 
 // BindFunc makes a setting pass its value to a setter. The setter's errors get the setting's name.
 func BindFunc[T any, V Value](set func(*T, V) error) Field {
-	return Field{matches: isPointerTo[T], store: func(target any, v parsedValue) error {
-		var value V
-		v.storeInVariable(&value)
-		return set(target.(*T), value)
-	}}
+	return Field{
+		matches: isPointerTo[T],
+		store: func(target any, v parsedValue) error {
+			var value V
+			v.storeInVariable(&value)
+			return set(target.(*T), value)
+		},
+	}
 }
 
 // BindRawText makes a setting pass its unvalidated text to a setter that does its own parsing. This

@@ -15,10 +15,11 @@ const (
 
 // loadServiceACLs reads the service ACLs from the policy files. Values set with -D take precedence.
 func (c *Conf) loadServiceACLs(dirs []string) error {
-	on, _ := c.Lookup("hadoop.security.authorization")
-	if !strings.EqualFold(strings.TrimSpace(on), "true") {
+	enabled, _ := c.Lookup("hadoop.security.authorization")
+	if !strings.EqualFold(strings.TrimSpace(enabled), "true") {
 		return nil
 	}
+
 	for _, dir := range dirs {
 		p := parser{read: c.sources.ReadFile}
 		props, err := p.parseSiteXML(path.Join(dir, policyFile), 0)
@@ -28,9 +29,10 @@ func (c *Conf) loadServiceACLs(dirs []string) error {
 		if err != nil {
 			return err
 		}
-		for _, s := range props {
-			if strings.HasPrefix(s.name, policyPrefix) && c.values[s.name].file != CommandLine {
-				c.setUnlessFinal(s.name, s.setting)
+
+		for _, prop := range props {
+			if strings.HasPrefix(prop.name, policyPrefix) && c.values[prop.name].file != CommandLine {
+				c.setUnlessFinal(prop.name, prop.setting)
 			}
 		}
 	}

@@ -31,8 +31,10 @@ type Sources struct {
 	Files []string // additional configuration files in the core-site.xml format
 	Set   []string // command-line overrides as KEY=VALUE
 
-	ReadFile  func(name string) ([]byte, error)         // usually os.ReadFile; required if any file is to be read
-	LookupEnv func(name string) (value string, ok bool) // usually os.LookupEnv; nil means an empty environment
+	// ReadFile is usually os.ReadFile. It is required if any file is to be read.
+	ReadFile func(name string) ([]byte, error)
+	// LookupEnv is usually os.LookupEnv. Nil means an empty environment.
+	LookupEnv func(name string) (value string, ok bool)
 	// Properties are the Java system properties that values may reference, such as user.name. They
 	// take precedence over configuration keys.
 	Properties map[string]string
@@ -82,7 +84,13 @@ type setting struct {
 // Load reads a configuration and validates it against the setting definitions in table. It returns
 // *Errors if any value is invalid.
 func Load(from Sources, table []Key) (*Conf, error) {
-	c := &Conf{sources: from, table: table, values: map[string]setting{}, keys: map[string]*Key{}, currentNames: map[string]string{}}
+	c := &Conf{
+		sources:      from,
+		table:        table,
+		values:       map[string]setting{},
+		keys:         map[string]*Key{},
+		currentNames: map[string]string{},
+	}
 	maps.Copy(c.currentNames, from.Deprecated)
 	for i := range table {
 		c.keys[table[i].Name] = &table[i]
@@ -90,6 +98,8 @@ func Load(from Sources, table []Key) (*Conf, error) {
 			c.currentNames[old] = table[i].Name
 		}
 	}
+
+	// Read the sources in increasing order of precedence.
 	for _, line := range from.Defaults {
 		name, value, _ := strings.Cut(line, "=")
 		c.setUnlessFinal(name, setting{raw: value, file: Environment})
@@ -110,12 +120,15 @@ func Load(from Sources, table []Key) (*Conf, error) {
 		}
 	}
 	faults := c.applyCommandLineOverrides(from.Set)
+
+	// The service ACLs come last, because any of the sources may enable authorization.
 	if err := c.loadServiceACLs(dirs); err != nil {
 		return nil, err
 	}
+
 	for i := range table {
-		if f := c.validateUnlessLazy(&table[i]); f != nil {
-			faults = append(faults, *f)
+		if fault := c.validateUnlessLazy(&table[i]); fault != nil {
+			faults = append(faults, *fault)
 		}
 	}
 	if len(faults) > 0 {
@@ -136,8 +149,8 @@ func (c *Conf) validateUnlessLazy(k *Key) *ValueError {
 // resetInvalidKeysToDefaults returns c without the invalid values. It returns nil if c is still
 // invalid, as when a default refers to a key that can't be expanded.
 func (c *Conf) resetInvalidKeysToDefaults(invalid []ValueError) *Conf {
-	for _, f := range invalid {
-		delete(c.values, f.Key)
+	for _, fault := range invalid {
+		delete(c.values, fault.Key)
 	}
 	for i := range c.table {
 		if c.validateUnlessLazy(&c.table[i]) != nil {
@@ -150,26 +163,30 @@ func (c *Conf) resetInvalidKeysToDefaults(invalid []ValueError) *Conf {
 // ResolvePerNodeKeys returns a copy of c in which per-NameNode settings such as KEY.ns1.nn1
 // override KEY. The suffixes are tried in order. Invalid values yield *Errors.
 func (c *Conf) ResolvePerNodeKeys(suffixes ...string) (*Conf, error) {
-	own := *c
-	own.values = maps.Clone(c.values)
+	resolved := *c
+	resolved.values = maps.Clone(c.values)
 	var faults []ValueError
 	for i := range c.table {
-		k := &c.table[i]
-		at := slices.IndexFunc(suffixes, func(suffix string) bool { return k.PerNode && c.IsSet(k.Name+suffix) })
+		key := &c.table[i]
+		at := slices.IndexFunc(suffixes, func(suffix string) bool {
+			return key.PerNode && c.IsSet(key.Name+suffix)
+		})
 		if at < 0 {
 			continue
 		}
-		s := c.values[k.Name+suffixes[at]]
-		s.suffix = suffixes[at]
-		own.values[k.Name] = s
-		if f := own.validateUnlessLazy(k); f != nil {
-			faults = append(faults, *f)
+
+		perNode := c.values[key.Name+suffixes[at]]
+		perNode.suffix = suffixes[at]
+		resolved.values[key.Name] = perNode
+		if fault := resolved.validateUnlessLazy(key); fault != nil {
+			faults = append(faults, *fault)
 		}
 	}
+
 	if len(faults) > 0 {
 		return nil, &Errors{Faults: faults}
 	}
-	return &own, nil
+	return &resolved, nil
 }
 
 // Reload reads the same sources again and returns the new configuration.
@@ -198,7 +215,8 @@ func (c *Conf) checkEmptyConfDir(dir string) error {
 		return fmt.Errorf("site: %s holds neither %s", dir, strings.Join(siteFiles, " nor "))
 	}
 	if _, err := c.sources.ReadFile(dir); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("site: %s: there is no directory %s. Set it to the one with %s, or unset it", ConfDirEnv, dir, strings.Join(siteFiles, " and "))
+		return fmt.Errorf("site: %s: there is no directory %s. Set it to the one with %s, or unset it",
+			ConfDirEnv, dir, strings.Join(siteFiles, " and "))
 	}
 	c.emptyDir = dir
 	return nil
@@ -224,8 +242,8 @@ func (c *Conf) loadSiteXMLsFromDir(dir string) (found bool, err error) {
 
 func (c *Conf) loadXMLFile(name string, p *parser) error {
 	props, err := p.parseSiteXML(name, 0)
-	for _, s := range props {
-		c.setUnlessFinal(s.name, s.setting)
+	for _, prop := range props {
+		c.setUnlessFinal(prop.name, prop.setting)
 	}
 	return err
 }
@@ -245,18 +263,18 @@ func (c *Conf) setValue(name string, s setting) {
 
 // currentKeyName resolves a possibly deprecated key name to its current name.
 func (c *Conf) currentKeyName(name string) string {
-	if now, ok := c.currentNames[name]; ok {
-		return now
+	if current, ok := c.currentNames[name]; ok {
+		return current
 	}
 	return name
 }
 
 func (c *Conf) applyCommandLineOverrides(overrides []string) (invalid []ValueError) {
-	for _, o := range overrides {
-		name, value, ok := strings.Cut(o, "=")
+	for _, override := range overrides {
+		name, value, ok := strings.Cut(override, "=")
 		name = strings.TrimSpace(name)
 		if !ok || name == "" {
-			invalid = append(invalid, ValueError{File: CommandLine, Key: o, Reason: "want key=value"})
+			invalid = append(invalid, ValueError{File: CommandLine, Key: override, Reason: "want key=value"})
 			continue
 		}
 		c.setValue(name, setting{raw: value, file: CommandLine})
@@ -273,20 +291,27 @@ func (c *Conf) expandAndParseValue(k *Key) (parsedValue, *ValueError) {
 	if text == "" && !c.IsSet(k.Name) {
 		return parsedValue{}, nil
 	}
-	v, ok := k.parseValue(text)
+
+	value, ok := k.parseValue(text)
 	if !ok {
-		return v, c.newValueError(k, text, "want "+k.AllowedValues())
+		return value, c.newValueError(k, text, "want "+k.AllowedValues())
 	}
-	return v, nil
+	return value, nil
 }
 
 func (c *Conf) newValueError(k *Key, value, reason string) *ValueError {
-	s := c.values[k.Name]
-	f := &ValueError{File: s.file, Line: s.line, Key: k.Name + s.suffix, Value: value, Reason: reason}
-	if s.file == "" {
-		f.File = "default"
+	configured := c.values[k.Name]
+	fault := &ValueError{
+		File:   configured.file,
+		Line:   configured.line,
+		Key:    k.Name + configured.suffix,
+		Value:  value,
+		Reason: reason,
 	}
-	return f
+	if configured.file == "" {
+		fault.File = "default"
+	}
+	return fault
 }
 
 // unexpandedValue returns the value or default of setting k, without expanding ${name} references.
@@ -303,12 +328,13 @@ func (c *Conf) mustGetParsedValue(name string, kind Kind) parsedValue {
 	if k == nil || k.Kind != kind {
 		panic(fmt.Sprintf("site: the key table has no %s key %s", kind, name))
 	}
-	v, fault := c.expandAndParseValue(k)
+
+	value, fault := c.expandAndParseValue(k)
 	if fault != nil { // Load has rejected the value unless the setting is lazy
 		text, _ := c.expandVariables(k.DefaultText())
-		v, _ = k.parseValue(text)
+		value, _ = k.parseValue(text)
 	}
-	return v
+	return value
 }
 
 // String returns the value of a String key without surrounding white space.
@@ -324,29 +350,38 @@ func (c *Conf) List(name string) []string { return c.mustGetParsedValue(name, Li
 // unset setting yields its default, if it has one. Deprecated names are accepted.
 func (c *Conf) Lookup(name string) (string, bool) {
 	name = c.currentKeyName(name)
-	s, ok := c.values[name]
+	configured, ok := c.values[name]
 	if !ok {
 		if k := c.keys[name]; k != nil {
-			s.raw = k.defaultWithSizeInBytes()
+			configured.raw = k.defaultWithSizeInBytes()
 		}
 	}
-	text, err := c.expandVariables(s.raw)
+
+	text, err := c.expandVariables(configured.raw)
 	if err != nil {
-		return s.raw, ok
+		return configured.raw, ok
 	}
 	return text, ok
 }
 
 // IsSet reports whether the key was set explicitly. For most non-string keys, blank means unset.
 func (c *Conf) IsSet(name string) bool {
-	s, ok := c.values[name]
-	k := c.keys[name]
-	if k != nil && len(k.OneOf) > 0 && k.DefaultText() == "" && number.TrimLikeJava(s.raw) == "" {
+	configured, ok := c.values[name]
+	key := c.keys[name]
+	if key != nil && len(key.OneOf) > 0 && key.DefaultText() == "" && number.TrimLikeJava(configured.raw) == "" {
 		// Treat a blank enum setting without a default as unset, because Hadoop's configuration
 		// files leave such settings blank.
 		return false
 	}
-	return ok && (k == nil || k.Kind == String || number.TrimLikeJava(s.raw) != "" || c.sources.RejectBlanks && k.Kind != Bool && k.Kind != List)
+	if !ok {
+		return false
+	}
+
+	if key == nil || key.Kind == String || number.TrimLikeJava(configured.raw) != "" {
+		return true
+	}
+	// With RejectBlanks, a blank number counts as set, so that it fails to parse.
+	return c.sources.RejectBlanks && key.Kind != Bool && key.Kind != List
 }
 
 // Origin returns where a setting's value comes from: a file name, "-D" or "default".

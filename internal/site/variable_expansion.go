@@ -17,26 +17,28 @@ const maxExpandedLen = 1 << 20
 func (c *Conf) expandVariables(text string) (string, error) {
 	var seen map[string]bool
 	for n := 0; ; n++ {
-		i, j := findVariableReference(text)
-		if i < 0 {
+		start, end := findVariableReference(text)
+		if start < 0 {
 			return text, nil
 		}
 		if n == maxExpansions {
 			return "", fmt.Errorf("at most %d ${} in one value", maxExpansions)
 		}
-		value, ok := c.lookupVariable(text[i+2 : j])
-		self := text[i : j+1]
-		if !ok || seen[text] || strings.Contains(value, self) {
+
+		value, ok := c.lookupVariable(text[start+2 : end])
+		reference := text[start : end+1]
+		if !ok || seen[text] || strings.Contains(value, reference) {
 			return text, nil
 		}
 		if len(text)+len(value) > maxExpandedLen {
 			return "", fmt.Errorf("at most %d characters once ${} is replaced", maxExpandedLen)
 		}
+
 		if seen == nil {
 			seen = map[string]bool{}
 		}
 		seen[text] = true
-		text = text[:i] + value + text[j+1:]
+		text = text[:start] + value + text[end+1:]
 	}
 }
 
@@ -68,9 +70,10 @@ func (c *Conf) lookupVariable(name string) (string, bool) {
 	if rest, ok := strings.CutPrefix(name, "env."); ok {
 		return c.expandEnvReference(rest)
 	}
-	if v, ok := c.sources.Properties[name]; ok {
-		return v, true
+	if value, ok := c.sources.Properties[name]; ok {
+		return value, true
 	}
+
 	name = c.currentKeyName(name)
 	if s, ok := c.values[name]; ok {
 		return s.raw, true
@@ -86,9 +89,10 @@ func (c *Conf) expandEnvReference(expr string) (string, bool) {
 	if dash < 0 {
 		return c.getenv(expr)
 	}
-	name, emptyToo := strings.CutSuffix(expr[:dash], ":")
-	if v, ok := c.getenv(name); ok && (v != "" || !emptyToo) {
-		return v, true
+
+	name, defaultIfEmpty := strings.CutSuffix(expr[:dash], ":")
+	if value, ok := c.getenv(name); ok && (value != "" || !defaultIfEmpty) {
+		return value, true
 	}
 	return expr[dash+1:], true
 }

@@ -43,17 +43,18 @@ func (p *parser) parseSiteXML(file string, includeDepth int) ([]property, error)
 	if len(data) > maxFileSize {
 		return nil, fmt.Errorf("site: %s: larger than %d bytes", file, maxFileSize)
 	}
-	d := document{parser: p, file: file, nesting: includeDepth, dec: xml.NewDecoder(bytes.NewReader(data))}
-	d.dec.CharsetReader = newCharsetReader
-	if err := d.parseRootElement(); err != nil {
+
+	doc := document{parser: p, file: file, nesting: includeDepth, dec: xml.NewDecoder(bytes.NewReader(data))}
+	doc.dec.CharsetReader = newCharsetReader
+	if err := doc.parseRootElement(); err != nil {
 		var include *includeError
 		if errors.As(err, &include) {
 			return nil, err
 		}
-		line, _ := d.dec.InputPos()
+		line, _ := doc.dec.InputPos()
 		return nil, fmt.Errorf("site: %s:%d: %w", file, line, err)
 	}
-	return d.props, nil
+	return doc.props, nil
 }
 
 // includeError wraps an error in an included file, to preserve that file's name and line number.
@@ -102,6 +103,7 @@ func (d *document) nextElement(text *strings.Builder) (*xml.StartElement, error)
 		if err != nil {
 			return nil, err
 		}
+
 		switch t := token.(type) {
 		case xml.StartElement:
 			d.depth++
@@ -121,17 +123,18 @@ func (d *document) nextElement(text *strings.Builder) (*xml.StartElement, error)
 }
 
 func (d *document) parseRootElement() error {
-	e, err := d.nextElement(nil)
+	elem, err := d.nextElement(nil)
 	if err != nil {
 		return err
 	}
-	if e == nil || e.Name.Local != "configuration" {
+	if elem == nil || elem.Name.Local != "configuration" {
 		return errors.New("the root element must be <configuration>")
 	}
+
 	if err := d.parseConfiguration(); err != nil {
 		return err
 	}
-	if e, err = d.nextElement(nil); err == nil && e != nil {
+	if elem, err = d.nextElement(nil); err == nil && elem != nil {
 		err = errors.New("unexpected content after </configuration>")
 	}
 	return err
@@ -140,17 +143,17 @@ func (d *document) parseRootElement() error {
 // parseConfiguration parses the children of <configuration> or <fallback>.
 func (d *document) parseConfiguration() error {
 	for {
-		e, err := d.nextElement(nil)
-		if e == nil || err != nil {
+		elem, err := d.nextElement(nil)
+		if elem == nil || err != nil {
 			return err
 		}
-		switch e.Name.Local {
+		switch elem.Name.Local {
 		case "property":
-			err = d.parseProperty(e)
+			err = d.parseProperty(elem)
 		case "configuration":
 			err = d.parseConfiguration()
 		case "include":
-			err = d.parseXInclude(e)
+			err = d.parseXInclude(elem)
 		default:
 			err = d.skipElement()
 		}
@@ -163,11 +166,11 @@ func (d *document) parseConfiguration() error {
 // skipElement consumes the rest of the current element.
 func (d *document) skipElement() error {
 	for level := 1; level > 0; {
-		e, err := d.nextElement(nil)
+		elem, err := d.nextElement(nil)
 		if err != nil {
 			return err
 		}
-		if e != nil {
+		if elem != nil {
 			level++
 		} else {
 			level--
@@ -179,51 +182,54 @@ func (d *document) skipElement() error {
 // parseProperty parses a <property>, and ignores one without a name or value.
 func (d *document) parseProperty(start *xml.StartElement) error {
 	line, _ := d.dec.InputPos()
-	p := property{setting: setting{file: d.file, line: line}}
+	prop := property{setting: setting{file: d.file, line: line}}
 	hasValue := false
 	set := func(field, text string) {
 		switch field {
 		case "name":
-			p.name = strings.TrimSpace(text)
+			prop.name = strings.TrimSpace(text)
 		case "value":
-			p.raw, hasValue = text, true
+			prop.raw, hasValue = text, true
 		case "final":
-			p.final = strings.TrimSpace(text) == "true"
+			prop.final = strings.TrimSpace(text) == "true"
 		}
 	}
-	for _, a := range start.Attr {
-		set(a.Name.Local, a.Value)
+
+	// The fields of a property may be attributes or child elements.
+	for _, attr := range start.Attr {
+		set(attr.Name.Local, attr.Value)
 	}
 	for {
-		e, err := d.nextElement(nil)
+		elem, err := d.nextElement(nil)
 		if err != nil {
 			return err
 		}
-		if e == nil {
+		if elem == nil {
 			break
 		}
 		text, err := d.readText()
 		if err != nil {
 			return err
 		}
-		set(e.Name.Local, text)
+		set(elem.Name.Local, text)
 	}
-	if p.name != "" && hasValue {
-		d.props = append(d.props, p)
+
+	if prop.name != "" && hasValue {
+		d.props = append(d.props, prop)
 	}
 	return nil
 }
 
 // readText returns an element's character data and ignores its child elements.
 func (d *document) readText() (string, error) {
-	var b strings.Builder
+	var text strings.Builder
 	for {
-		e, err := d.nextElement(&b)
+		elem, err := d.nextElement(&text)
 		if err != nil {
 			return "", err
 		}
-		if e == nil {
-			return b.String(), nil
+		if elem == nil {
+			return text.String(), nil
 		}
 		if err := d.skipElement(); err != nil {
 			return "", err
@@ -235,9 +241,9 @@ func (d *document) readText() (string, error) {
 // fallback is used only if FILE is missing. A missing file without a fallback is an error.
 func (d *document) parseXInclude(start *xml.StartElement) error {
 	href := ""
-	for _, a := range start.Attr {
-		if a.Name.Local == "href" {
-			href = strings.TrimPrefix(a.Value, "file://")
+	for _, attr := range start.Attr {
+		if attr.Name.Local == "href" {
+			href = strings.TrimPrefix(attr.Value, "file://")
 		}
 	}
 	if href == "" {
@@ -246,25 +252,28 @@ func (d *document) parseXInclude(start *xml.StartElement) error {
 	if !filepath.IsAbs(href) {
 		href = path.Join(path.Dir(d.file), href)
 	}
+
 	d.includes++
 	if d.includes > maxIncludes || d.nesting >= maxIncludeDepth {
 		return fmt.Errorf("more than %d included files or %d levels of them", maxIncludes, maxIncludeDepth)
 	}
-	props, missing := d.parser.parseSiteXML(href, d.nesting+1)
-	if missing != nil && !errors.Is(missing, fs.ErrNotExist) {
-		return &includeError{missing}
+	props, includeErr := d.parser.parseSiteXML(href, d.nesting+1)
+	if includeErr != nil && !errors.Is(includeErr, fs.ErrNotExist) {
+		return &includeError{includeErr}
 	}
 	d.props = append(d.props, props...)
+
+	// Consume the children of the include element, and parse its fallback if the file is missing.
 	for {
-		e, err := d.nextElement(nil)
+		elem, err := d.nextElement(nil)
 		if err != nil {
 			return err
 		}
-		if e == nil {
+		if elem == nil {
 			break
 		}
-		if e.Name.Local == "fallback" && missing != nil {
-			missing = nil
+		if elem.Name.Local == "fallback" && includeErr != nil {
+			includeErr = nil
 			err = d.parseConfiguration()
 		} else {
 			err = d.skipElement()
@@ -273,8 +282,9 @@ func (d *document) parseXInclude(start *xml.StartElement) error {
 			return err
 		}
 	}
-	if missing != nil {
-		return &includeError{missing}
+
+	if includeErr != nil {
+		return &includeError{includeErr}
 	}
 	return nil
 }

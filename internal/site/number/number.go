@@ -56,15 +56,18 @@ func ParseSize(s string) (int64, error) {
 	if width == 0 || digitValue(last, 10) >= 0 {
 		return ParseInt(s, 64)
 	}
-	i := strings.IndexRune("kmgtpe", last|0x20)
-	if last >= utf8.RuneSelf || i < 0 {
-		return 0, fmt.Errorf("Invalid size prefix '%c' in '%s'. Allowed prefixes are k, m, g, t, p, e(case insensitive)", last, s)
+
+	suffixIndex := strings.IndexRune("kmgtpe", last|0x20)
+	if last >= utf8.RuneSelf || suffixIndex < 0 {
+		return 0, fmt.Errorf("Invalid size prefix '%c' in '%s'. "+
+			"Allowed prefixes are k, m, g, t, p, e(case insensitive)", last, s)
 	}
 	n, err := ParseInt(s[:len(s)-1], 64)
 	if err != nil {
 		return 0, err
 	}
-	shift := 10 * (i + 1)
+
+	shift := 10 * (suffixIndex + 1)
 	if n > math.MaxInt64>>shift || n < math.MinInt64>>shift {
 		return 0, fmt.Errorf("%s does not fit in a Long", s)
 	}
@@ -74,20 +77,23 @@ func ParseSize(s string) (int64, error) {
 // ParseFloat parses a floating-point number like Java. It accepts an exponent, a trailing f or d,
 // NaN and Infinity. An out-of-range value is an error.
 func ParseFloat(s string) (float64, error) {
-	bad := fmt.Errorf("For input string: \"%s\"", s)
+	syntaxErr := fmt.Errorf("For input string: \"%s\"", s)
 	text := TrimLikeJava(s)
+
 	// In a hexadecimal number, f and d are digits unless they follow the exponent marker p.
-	hex, exponent := strings.ContainsAny(text, "xX"), strings.ContainsAny(text, "pP")
-	if n := len(text); n > 1 && strings.IndexByte("fFdD", text[n-1]) >= 0 && (!hex || exponent) {
+	isHex, hasExponent := strings.ContainsAny(text, "xX"), strings.ContainsAny(text, "pP")
+	if n := len(text); n > 1 && strings.IndexByte("fFdD", text[n-1]) >= 0 && (!isHex || hasExponent) {
 		text = text[:n-1]
 	}
+
 	word := strings.TrimLeft(text, "+-")
 	if word != "NaN" && word != "Infinity" && (word == "" || strings.ContainsAny(word, "_iInN")) {
-		return 0, bad // reject forms that only Go accepts, such as "inf" and "1_000"
+		return 0, syntaxErr // reject forms that only Go accepts, such as "inf" and "1_000"
 	}
+
 	f, err := strconv.ParseFloat(text, 64)
 	if errors.Is(err, strconv.ErrSyntax) {
-		return 0, bad
+		return 0, syntaxErr
 	}
 	return f, err
 }
@@ -111,6 +117,7 @@ func ParseDuration(s string, unit time.Duration) (time.Duration, error) {
 			break
 		}
 	}
+
 	n, err := ParseInt(text, 64)
 	switch {
 	case err != nil:
@@ -125,30 +132,33 @@ func ParseDuration(s string, unit time.Duration) (time.Duration, error) {
 
 // parseDigits is like Java's Long.parseLong with a radix, but for an integer of the given bit size.
 func parseDigits(s string, radix, bits int) (int64, error) {
-	bad := fmt.Errorf("For input string: \"%s\"", s)
+	syntaxErr := fmt.Errorf("For input string: \"%s\"", s)
 	if radix != 10 {
-		bad = fmt.Errorf("For input string: \"%s\" under radix %d", s, radix)
+		syntaxErr = fmt.Errorf("For input string: \"%s\" under radix %d", s, radix)
 	}
+
 	negative := strings.HasPrefix(s, "-")
 	digits := s
 	if negative || strings.HasPrefix(s, "+") {
 		digits = s[1:]
 	}
 	if digits == "" {
-		return 0, bad
+		return 0, syntaxErr
 	}
+
 	limit := uint64(1)<<(bits-1) - 1
 	if negative {
 		limit++
 	}
 	var n uint64
 	for _, r := range digits {
-		d := digitValue(r, radix)
-		if d < 0 || n > (limit-uint64(d))/uint64(radix) {
-			return 0, bad
+		digit := digitValue(r, radix)
+		if digit < 0 || n > (limit-uint64(digit))/uint64(radix) {
+			return 0, syntaxErr
 		}
-		n = n*uint64(radix) + uint64(d)
+		n = n*uint64(radix) + uint64(digit)
 	}
+
 	if negative {
 		return -int64(n), nil // for n = 2^63, this correctly yields math.MinInt64
 	}
@@ -158,28 +168,28 @@ func parseDigits(s string, radix, bits int) (int64, error) {
 // digitValue returns the value of digit r in the given radix, or -1. Like Java's Character.digit,
 // it accepts all Unicode digits up to U+FFFF, and ASCII and full-width letters.
 func digitValue(r rune, radix int) int {
-	d := -1
+	value := -1
 	switch {
 	case r >= '0' && r <= '9':
-		d = int(r - '0')
+		value = int(r - '0')
 	case r >= 'a' && r <= 'z':
-		d = int(r-'a') + 10
+		value = int(r-'a') + 10
 	case r >= 'A' && r <= 'Z':
-		d = int(r-'A') + 10
+		value = int(r-'A') + 10
 	case r >= 'ａ' && r <= 'ｚ':
-		d = int(r-'ａ') + 10
+		value = int(r-'ａ') + 10
 	case r >= 'Ａ' && r <= 'Ｚ':
-		d = int(r-'Ａ') + 10
+		value = int(r-'Ａ') + 10
 	case r >= 0x80 && r <= 0xffff:
 		// Unicode assigns consecutive code points to each set of digits 0 to 9.
-		for _, t := range unicode.Nd.R16 {
-			if rune(t.Lo) <= r && r <= rune(t.Hi) {
-				d = int(r-rune(t.Lo)) % 10
+		for _, digits := range unicode.Nd.R16 {
+			if rune(digits.Lo) <= r && r <= rune(digits.Hi) {
+				value = int(r-rune(digits.Lo)) % 10
 			}
 		}
 	}
-	if d >= radix {
+	if value >= radix {
 		return -1
 	}
-	return d
+	return value
 }
