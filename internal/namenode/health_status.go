@@ -21,8 +21,10 @@ func (n *NameNode) ClusterStatus(ctx context.Context) *health.Status {
 		peers = n.QueryPeers(ctx)
 		nameNodes = n.describeNameNodes(ctx, self, peers)
 	}
+
 	stats, counts, nodes := n.BlockStats(), n.NamespaceCounts(), n.blocks.NodeStates(n.now())
 	problems := n.listProblems(&stats, nodes, peers).Abridge()
+
 	return &health.Status{
 		Health:     problems.Severity(),
 		Problems:   problems,
@@ -30,10 +32,15 @@ func (n *NameNode) ClusterStatus(ctx context.Context) *health.Status {
 		ReportedBy: self.Name,
 		NameNodes:  nameNodes,
 		DataNodes:  n.countDataNodes(nodes),
-		Capacity:   health.Capacity{Total: stats.Capacity, Used: stats.Used, Remaining: stats.Remaining, Quarantined: n.volumeReports.countQuarantinedBytes(nodes)},
-		Namespace:  health.Namespace{Files: counts.Files, Directories: counts.Directories, Blocks: counts.Blocks},
-		Repair:     n.repairProgress(&stats),
-		Upgrading:  n.UpgradeState().InProgress(),
+		Capacity: health.Capacity{
+			Total:       stats.Capacity,
+			Used:        stats.Used,
+			Remaining:   stats.Remaining,
+			Quarantined: n.volumeReports.countQuarantinedBytes(nodes),
+		},
+		Namespace: health.Namespace{Files: counts.Files, Directories: counts.Directories, Blocks: counts.Blocks},
+		Repair:    n.repairProgress(&stats),
+		Upgrading: n.UpgradeState().InProgress(),
 	}
 }
 
@@ -47,9 +54,11 @@ func (n *NameNode) QueryPeers(ctx context.Context) []control.Member {
 	return n.PeerStatuses(ctx)
 }
 
-// describeNameNodes returns the NameNodes of the Raft group. This one counts as active only if a
-// majority confirms it, because a leader that was paused may have been replaced.
-func (n *NameNode) describeNameNodes(ctx context.Context, self health.NameNode, peers []control.Member) (list []health.NameNode) {
+// describeNameNodes returns the NameNodes of the Raft group. This NameNode counts as active only if
+// a majority confirms that, because a leader that was paused may have been replaced.
+func (n *NameNode) describeNameNodes(
+	ctx context.Context, self health.NameNode, peers []control.Member,
+) (list []health.NameNode) {
 	switch term := n.ActiveTerm(); {
 	case term != 0 && n.ConfirmTerm(ctx, term) == nil:
 	case n.IsServingAsObserver():
@@ -57,14 +66,15 @@ func (n *NameNode) describeNameNodes(ctx context.Context, self health.NameNode, 
 	default:
 		self.State = health.StateStandby
 	}
-	for _, p := range peers {
-		peer := health.NameNode{Name: p.Name, State: health.StateStandby, Version: p.Version}
+
+	for _, member := range peers {
+		peer := health.NameNode{Name: member.Name, State: health.StateStandby, Version: member.Version}
 		switch {
-		case p.Name == self.Name:
+		case member.Name == self.Name:
 			peer = self
-		case p.Problem != "":
+		case member.Problem != "":
 			peer.State = health.StateUnreachable
-		case p.IsLeader:
+		case member.IsLeader:
 			peer.State = health.StateActive
 		}
 		list = append(list, peer)
@@ -73,68 +83,73 @@ func (n *NameNode) describeNameNodes(ctx context.Context, self health.NameNode, 
 }
 
 func (n *NameNode) countDataNodes(nodes []blockmanager.NodeState) health.DataNodes {
-	c := health.DataNodes{Dead: len(n.listUnregisteredHosts()), Versions: map[string]int{}}
+	counts := health.DataNodes{Dead: len(n.listUnregisteredHosts()), Versions: map[string]int{}}
 	for _, node := range nodes {
 		switch node.Info.Admin {
 		case dfs.AdminDecommissioning:
-			c.Decommissioning++
+			counts.Decommissioning++
 		case dfs.AdminDecommissioned:
-			c.Decommissioned++
+			counts.Decommissioned++
 		case dfs.AdminEnteringMaintenance:
-			c.EnteringMaintenance++
+			counts.EnteringMaintenance++
 		case dfs.AdminInMaintenance:
-			c.Maintenance++
+			counts.Maintenance++
 		}
+
 		switch {
 		case node.Dead:
-			c.Dead++
+			counts.Dead++
 			continue
 		case node.Stale:
-			c.Stale++
+			counts.Stale++
 			fallthrough
 		case node.Down:
-			c.Down++
+			counts.Down++
 		case node.Suspect:
-			c.Suspect++
+			counts.Suspect++
 			fallthrough
 		default:
-			c.Live++
+			counts.Live++
 		}
-		c.Volumes += node.Volumes
-		c.FailedVolumes += len(n.volumeReports.lookupReport(node.Info.UUID).failed)
+
+		counts.Volumes += node.Volumes
+		counts.FailedVolumes += len(n.volumeReports.lookupReport(node.Info.UUID).failed)
 		release := node.Info.SoftwareVersion
 		if node.IsHadoop {
 			release = "Hadoop " + release
 		}
-		c.Versions[release]++
+		counts.Versions[release]++
 	}
-	return c
+	return counts
 }
 
-func (n *NameNode) repairProgress(s *blockmanager.Stats) health.Repair {
-	start := n.healthLog.repair.Load() // before the counts, which are then at least as recent
-	c := n.blocks.RepairCounts()
-	r := health.Repair{
-		Remaining: c.LowRedundancy,
-		Missing:   c.Missing,
-		Running:   c.Running - c.Stalled,
-		Blocked:   c.Blocked.Description(),
+func (n *NameNode) repairProgress(stats *blockmanager.Stats) health.Repair {
+	// Load the start of the repair before the counts, which are then at least as recent.
+	start := n.healthLog.repair.Load()
+	counts := n.blocks.RepairCounts()
+	repair := health.Repair{
+		Remaining: counts.LowRedundancy,
+		Missing:   counts.Missing,
+		Running:   counts.Running - counts.Stalled,
+		Blocked:   counts.Blocked.Description(),
 	}
-	if r.Blocked == "" && c.Stalled > 0 {
-		r.Blocked = "a source DataNode is down"
+
+	if repair.Blocked == "" && counts.Stalled > 0 {
+		repair.Blocked = "a source DataNode is down"
 	}
-	if start != nil && c.LowRedundancy > 0 {
-		r.Done, r.Seconds = c.Done-start.done, int64(n.now().Sub(start.at).Seconds())
+	if start != nil && counts.LowRedundancy > 0 {
+		repair.Done = counts.Done - start.done
+		repair.Seconds = int64(n.now().Sub(start.at).Seconds())
 	}
 
 	if open := n.loadOpenFileCounts(); open != nil {
-		r.Missing += open.unavailable + open.waiting
+		repair.Missing += open.unavailable + open.waiting
 	}
-	if s.Nodes.Down > 0 {
-		r.Missing += s.DownRisk.Lost
-		if s.DownRisk.CountRepairable() > 0 {
-			r.StartsInSeconds = int64(s.Nodes.RepairDelay.Seconds())
+	if stats.Nodes.Down > 0 {
+		repair.Missing += stats.DownRisk.Lost
+		if stats.DownRisk.CountRepairable() > 0 {
+			repair.StartsInSeconds = int64(stats.Nodes.RepairDelay.Seconds())
 		}
 	}
-	return r
+	return repair
 }

@@ -23,13 +23,14 @@ func (n *NameNode) IsServingAsObserver() bool { return n.IsObserver() && n.activ
 
 // checkObserverKnowsBlockLocations returns an ActiveOnly error if this NameNode is an observer and
 // knows no location for one of the blocks. The client must then ask the active NameNode.
-func (r *request) checkObserverKnowsBlockLocations(path string, lb *dfs.LocatedBlocks) error {
-	if lb == nil || !r.n.IsServingAsObserver() {
+func (r *request) checkObserverKnowsBlockLocations(path string, located *dfs.LocatedBlocks) error {
+	if located == nil || !r.n.IsServingAsObserver() {
 		return nil
 	}
-	unlocated := lb.Last != nil && !lb.LastComplete && len(lb.Last.Locs) == 0
-	for i := range lb.Blocks {
-		unlocated = unlocated || !hasReadableLocations(&lb.Blocks[i], lb.ECPolicy)
+
+	unlocated := located.Last != nil && !located.LastComplete && len(located.Last.Locs) == 0
+	for i := range located.Blocks {
+		unlocated = unlocated || !hasReadableLocations(&located.Blocks[i], located.ECPolicy)
 	}
 	if !unlocated {
 		return nil

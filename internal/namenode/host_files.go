@@ -54,30 +54,33 @@ var errExcludeFile = errors.New("dfs.hosts.exclude")
 
 // ReadHostLists reads the include and exclude files and resolves their host names.
 func ReadHostLists(c *HostsConfig) (*HostLists, error) {
-	var e hostEntries
+	var entries hostEntries
 	var err error
 	if c.JSON && c.Include != "" {
-		e, err = c.readJSONHostsFile()
+		entries, err = c.readJSONHostsFile()
 	} else {
-		e.include, err = c.readHostsFile(c.Include)
-		e.allowAll = len(e.include) == 0 // as in HDFS, an empty file is the same as no file
+		entries.include, err = c.readHostsFile(c.Include)
+		entries.allowAll = len(entries.include) == 0 // as in HDFS, an empty file is the same as no file
 	}
 	if err != nil {
 		return nil, fmt.Errorf("namenode: dfs.hosts: %w", err)
 	}
+
 	if c.JSON && c.Exclude != "" {
-		return nil, fmt.Errorf("namenode: dfs.hosts.exclude: %s: remove this setting, since a JSON hosts file has the adminState of each host", c.Exclude)
+		return nil, fmt.Errorf("namenode: dfs.hosts.exclude: %s: remove this setting, "+
+			"since a JSON hosts file has the adminState of each host", c.Exclude)
 	}
 	if !c.JSON {
-		if e.exclude, err = c.readHostsFile(c.Exclude); err != nil {
+		if entries.exclude, err = c.readHostsFile(c.Exclude); err != nil {
 			return nil, fmt.Errorf("namenode: %w: %w", errExcludeFile, err)
 		}
 	}
+
 	return &HostLists{
-		hostEntries:   e,
-		included:      newEntryTable(e.include, c.Resolve),
-		excluded:      newEntryTable(e.exclude, c.Resolve),
-		inMaintenance: NewHostTable(e.maintenance, c.Resolve),
+		hostEntries:   entries,
+		included:      newEntryTable(entries.include, c.Resolve),
+		excluded:      newEntryTable(entries.exclude, c.Resolve),
+		inMaintenance: NewHostTable(entries.maintenance, c.Resolve),
 	}, nil
 }
 
@@ -98,8 +101,13 @@ func (c *HostsConfig) readHostsFile(name string) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	if text := bytes.TrimSpace(data); len(text) > 0 && (text[0] == '{' || (text[0] == '[' && bytes.Contains(text, []byte("hostName")))) {
-		return nil, fmt.Errorf("%s holds JSON: set dfs.namenode.hosts.provider.classname to %s", name, CombinedHosts)
+
+	text := bytes.TrimSpace(data)
+	isJSONObject := bytes.HasPrefix(text, []byte("{"))
+	isJSONArray := bytes.HasPrefix(text, []byte("[")) && bytes.Contains(text, []byte("hostName"))
+	if isJSONObject || isJSONArray {
+		return nil, fmt.Errorf("%s holds JSON: set dfs.namenode.hosts.provider.classname to %s",
+			name, CombinedHosts)
 	}
 	return parseHostsFile(string(data)), nil
 }
@@ -137,38 +145,44 @@ func (c *HostsConfig) readJSONHostsFile() (hostEntries, error) {
 	if err != nil {
 		return hostEntries{}, fmt.Errorf("%s: %w", c.Include, err)
 	}
+
 	// As in HDFS, a file without any NORMAL host allows every DataNode to register.
-	h := hostEntries{allowAll: true, include: map[string]bool{}, exclude: map[string]bool{}, maintenance: map[string]time.Time{}}
-	for i, e := range list {
-		name := strings.ToLower(e.HostName)
+	entries := hostEntries{
+		allowAll:    true,
+		include:     map[string]bool{},
+		exclude:     map[string]bool{},
+		maintenance: map[string]time.Time{},
+	}
+	for i, host := range list {
+		name := strings.ToLower(host.HostName)
 		switch {
 		case name == "":
 			return hostEntries{}, fmt.Errorf("%s: host %d has no hostName", c.Include, i+1)
-		case e.Port < 0 || e.Port > 65535:
-			return hostEntries{}, fmt.Errorf("%s: host %s: port %d is out of range", c.Include, e.HostName, e.Port)
-		case e.UpgradeDomain != "":
-			return hostEntries{}, fmt.Errorf("%s: host %s: upgradeDomain is not supported", c.Include, e.HostName)
-		case e.Port > 0:
-			name = net.JoinHostPort(name, strconv.Itoa(e.Port))
+		case host.Port < 0 || host.Port > 65535:
+			return hostEntries{}, fmt.Errorf("%s: host %s: port %d is out of range",
+				c.Include, host.HostName, host.Port)
+		case host.UpgradeDomain != "":
+			return hostEntries{}, fmt.Errorf("%s: host %s: upgradeDomain is not supported",
+				c.Include, host.HostName)
+		case host.Port > 0:
+			name = net.JoinHostPort(name, strconv.Itoa(host.Port))
 		}
-		h.include[name] = true
-		switch e.AdminState {
+
+		entries.include[name] = true
+		switch host.AdminState {
 		case "", "NORMAL":
-			h.allowAll = false
+			entries.allowAll = false
 		case "DECOMMISSIONED":
-			h.exclude[name] = true
+			entries.exclude[name] = true
 		case "IN_MAINTENANCE":
-			h.maintenance[name] = maintenanceExpiry(e.MaintenanceExpireTimeInMS)
+			entries.maintenance[name] = maintenanceExpiry(host.MaintenanceExpireTimeInMS)
 		default:
 			return hostEntries{}, fmt.Errorf(
 				"%s: host %s: adminState is %s: want NORMAL, DECOMMISSIONED or IN_MAINTENANCE",
-				c.Include,
-				e.HostName,
-				e.AdminState,
-			)
+				c.Include, host.HostName, host.AdminState)
 		}
 	}
-	return h, nil
+	return entries, nil
 }
 
 // maintenanceExpiry converts Unix milliseconds to a time. The zero time means no expiry.
@@ -182,22 +196,24 @@ func maintenanceExpiry(ms int64) time.Time {
 // parseHostsJSON parses an array of hosts, or a sequence of objects as older HDFS wrote it.
 func parseHostsJSON(data []byte) (list []hostEntry, err error) {
 	text := bytes.TrimSpace(data)
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+
 	if len(text) > 0 && text[0] == '[' {
-		if err := d.Decode(&list); err != nil {
-			return nil, fmt.Errorf("at byte %d: %w", d.InputOffset(), err)
+		if err := decoder.Decode(&list); err != nil {
+			return nil, fmt.Errorf("at byte %d: %w", decoder.InputOffset(), err)
 		}
 	}
+
 	for {
-		var e hostEntry
-		switch err := d.Decode(&e); {
+		var host hostEntry
+		switch err := decoder.Decode(&host); {
 		case errors.Is(err, io.EOF):
 			return list, nil
 		case err != nil:
-			return nil, fmt.Errorf("at byte %d: %w", d.InputOffset(), err)
+			return nil, fmt.Errorf("at byte %d: %w", decoder.InputOffset(), err)
 		}
-		list = append(list, e)
+		list = append(list, host)
 	}
 }
 
@@ -229,7 +245,9 @@ func (h *HostLists) adminState(d dfs.DataNodeID, now time.Time) dfs.AdminState {
 
 // findHostWithExpiredMaintenance returns a host whose maintenance expired in (lastCheck, now], or
 // "" if none did.
-func (h *HostLists) findHostWithExpiredMaintenance(lastCheck, now time.Time) (host string, expiredAt time.Time) {
+func (h *HostLists) findHostWithExpiredMaintenance(
+	lastCheck, now time.Time,
+) (host string, expiredAt time.Time) {
 	for host, until := range h.maintenance {
 		if !until.IsZero() && until.After(lastCheck) && !until.After(now) {
 			return host, until
@@ -250,15 +268,16 @@ func (n *NameNode) reloadHostFiles() error {
 }
 
 func (n *NameNode) loadHostFiles(c *HostsConfig) error {
-	h, err := ReadHostLists(c)
+	hosts, err := ReadHostLists(c)
 	if err != nil {
 		return err
 	}
-	if names := h.unresolvedNames(); len(names) > 0 {
+
+	if names := hosts.unresolvedNames(); len(names) > 0 {
 		n.log.Warn("cannot resolve names in dfs.hosts or dfs.hosts.exclude; "+
 			"they match only DataNodes that register with these names", "names", names)
 	}
-	n.hosts.Store(h)
+	n.hosts.Store(hosts)
 	return nil
 }
 
@@ -276,26 +295,26 @@ func (n *NameNode) loadHostsAtStartup(c HostsConfig) error {
 
 // admitDataNode returns a registering DataNode's admin state, or an error if dfs.hosts omits it.
 func (n *NameNode) admitDataNode(d dfs.DataNodeID) (dfs.AdminState, error) {
-	h := n.hosts.Load()
-	if !h.IsAllowed(d) {
-		return 0, dfs.Errorf(
-			dfs.DisallowedDataNode,
+	hosts := n.hosts.Load()
+	if !hosts.IsAllowed(d) {
+		return 0, dfs.Errorf(dfs.DisallowedDataNode,
 			"Datanode denied communication with namenode because the host is not in the include-list: %s:%d",
-			d.IP,
-			d.XferPort,
-		)
+			d.IP, d.XferPort)
 	}
-	return h.adminState(d, n.wallTime(n.now())), nil
+	return hosts.adminState(d, n.wallTime(n.now())), nil
 }
 
 // refreshAdminStates sets each DataNode's admin state from the host files, and removes the
 // DataNodes that dfs.hosts no longer includes.
 func (n *NameNode) refreshAdminStates(now time.Time) {
-	h := n.hosts.Load()
+	hosts := n.hosts.Load()
 	n.nsMu.RLock()
-	removed := n.blocks.RemoveNodes(now, func(d dfs.DataNodeID) bool { return !h.IsAllowed(d) })
-	n.blocks.SetAdminStates(now, func(d dfs.DataNodeID) dfs.AdminState { return h.adminState(d, n.wallTime(now)) })
+	removed := n.blocks.RemoveNodes(now, func(d dfs.DataNodeID) bool { return !hosts.IsAllowed(d) })
+	n.blocks.SetAdminStates(now, func(d dfs.DataNodeID) dfs.AdminState {
+		return hosts.adminState(d, n.wallTime(now))
+	})
 	n.nsMu.RUnlock()
+
 	for _, d := range removed {
 		n.log.Warn("removed a DataNode that is not in dfs.hosts", "address", d.TransferAddr(), "host", d.Host)
 	}
@@ -310,30 +329,33 @@ func (n *NameNode) warnOfUnusedExcludes() {
 			delete(unused, entry)
 		}
 	}
+
 	if len(unused) > 0 {
-		n.log.Warn("entries of dfs.hosts.exclude match no DataNode", "entries", slices.Sorted(maps.Keys(unused)))
+		n.log.Warn("entries of dfs.hosts.exclude match no DataNode",
+			"entries", slices.Sorted(maps.Keys(unused)))
 	}
 }
 
 // listUnregisteredHosts returns the entries of dfs.hosts that match no known DataNode. As in HDFS,
 // they count as dead DataNodes. None is called decommissioned, because its blocks are unknown.
 func (n *NameNode) listUnregisteredHosts() (list []dfs.DataNodeInfo) {
-	h := n.hosts.Load()
-	if len(h.include) == 0 {
+	hosts := n.hosts.Load()
+	if len(hosts.include) == 0 {
 		return nil
 	}
 
 	matched := map[string]bool{}
 	for _, d := range n.blocks.Nodes(dfs.ReportAll) {
-		for _, entry := range h.included.Lookup(d.DataNodeID) {
+		for _, entry := range hosts.included.Lookup(d.DataNodeID) {
 			matched[entry] = true
 		}
 	}
 
-	for _, id := range h.included.listed {
-		aliases := h.included.Lookup(id)
+	for _, id := range hosts.included.listed {
+		aliases := hosts.included.Lookup(id)
 		if !slices.ContainsFunc(aliases, func(entry string) bool { return matched[entry] }) {
-			list = append(list, dfs.DataNodeInfo{DataNodeID: id, Admin: h.adminState(id, n.wallTime(n.now()))})
+			state := hosts.adminState(id, n.wallTime(n.now()))
+			list = append(list, dfs.DataNodeInfo{DataNodeID: id, Admin: state})
 		}
 	}
 	return list
@@ -361,7 +383,8 @@ func (n *NameNode) addUnregisteredHostsProblem(list *health.Problems) {
 
 // endExpiredMaintenance puts DataNodes back in service once their maintenance period has ended.
 func (n *NameNode) endExpiredMaintenance(lastCheck, now time.Time) {
-	if host, at := n.hosts.Load().findHostWithExpiredMaintenance(n.wallTime(lastCheck), n.wallTime(now)); host != "" {
+	host, at := n.hosts.Load().findHostWithExpiredMaintenance(n.wallTime(lastCheck), n.wallTime(now))
+	if host != "" {
 		n.log.Info("maintenance has expired", "host", host, "at", at)
 		n.refreshAdminStates(now)
 	}

@@ -27,7 +27,9 @@ const (
 func ResolveDNS(host string) []netip.Addr {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	addrs, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // treat a DNS error as no addresses; the caller reports unresolved names
+
+	// A DNS error counts as no addresses. The caller reports the unresolved names.
+	addrs, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	return addrs
 }
 
@@ -73,8 +75,13 @@ type HostTable[V any] struct {
 // NewHostTable returns a table of entries of the form HOST or HOST:PORT. It resolves all names
 // immediately, so that lookups never wait for DNS. If resolve is nil, no name is resolved.
 func NewHostTable[V any](entries map[string]V, resolve HostResolver) *HostTable[V] {
-	t := &HostTable[V]{literal: map[hostEndpoint]V{}, resolved: map[hostEndpoint]V{}, short: map[hostEndpoint]V{}}
+	table := &HostTable[V]{
+		literal:  map[hostEndpoint]V{},
+		resolved: map[hostEndpoint]V{},
+		short:    map[hostEndpoint]V{},
+	}
 	names := slices.Sorted(maps.Keys(entries))
+
 	addrs := make([][]netip.Addr, len(names))
 	var lookups errgroup.Group
 	lookups.SetLimit(concurrentLookups)
@@ -90,25 +97,30 @@ func NewHostTable[V any](entries map[string]V, resolve HostResolver) *HostTable[
 	_ = lookups.Wait() // the DNS lookup goroutines never return an error
 
 	for i, name := range names {
-		e := parseEndpoint(name)
-		t.literal[e] = entries[name]
-		t.listed = append(t.listed, dfs.DataNodeID{IP: e.host, Host: e.host, XferPort: uint16(e.port)})
-		if resolve == nil || net.ParseIP(e.host) != nil {
+		endpoint := parseEndpoint(name)
+		table.literal[endpoint] = entries[name]
+		table.listed = append(table.listed, dfs.DataNodeID{
+			IP:       endpoint.host,
+			Host:     endpoint.host,
+			XferPort: uint16(endpoint.port),
+		})
+		if resolve == nil || net.ParseIP(endpoint.host) != nil {
 			continue
 		}
+
 		if len(addrs[i]) == 0 {
-			t.Unresolved = append(t.Unresolved, name)
+			table.Unresolved = append(table.Unresolved, name)
 		} else {
-			t.listed[i].IP = addrs[i][0].Unmap().String()
+			table.listed[i].IP = addrs[i][0].Unmap().String()
 		}
 		for _, addr := range addrs[i] {
-			t.resolved[hostEndpoint{addr.Unmap().String(), e.port}] = entries[name]
+			table.resolved[hostEndpoint{addr.Unmap().String(), endpoint.port}] = entries[name]
 		}
 		if !slices.ContainsFunc(addrs[i], func(a netip.Addr) bool { return !a.IsLoopback() }) {
-			t.short[e] = entries[name]
+			table.short[endpoint] = entries[name]
 		}
 	}
-	return t
+	return table
 }
 
 // Lookup returns the values of the entries that match a DataNode, the most specific one first.
@@ -119,6 +131,7 @@ func (t *HostTable[V]) Lookup(d dfs.DataNodeID) []V {
 	if net.ParseIP(host) == nil {
 		label, _, _ = strings.Cut(host, ".")
 	}
+
 	var values []V
 	for _, port := range []int{int(d.XferPort), 0} {
 		match := func(entries map[hostEndpoint]V, host string) {

@@ -19,27 +19,30 @@ func (n *NameNode) OpenImage(txid *dfs.TxID) (name string, f vfs.File, err error
 		dir string
 		fsimage.Image
 	}
-	var all []imageFile
+
+	var candidates []imageFile
 	var errs []error
-	for _, d := range n.cfg.NameDirs {
-		dir := path.Join(d, "current")
-		list, err := fsimage.ListImages(n.cfg.FS, dir)
+	for _, nameDir := range n.cfg.NameDirs {
+		dir := path.Join(nameDir, "current")
+		images, err := fsimage.ListImages(n.cfg.FS, dir)
 		errs = append(errs, err)
-		for _, i := range list {
-			if txid == nil || i.TxID == *txid {
-				all = append(all, imageFile{dir, i})
+		for _, image := range images {
+			if txid == nil || image.TxID == *txid {
+				candidates = append(candidates, imageFile{dir, image})
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b imageFile) int { return cmp.Compare(b.TxID, a.TxID) })
-	for _, p := range all {
-		f, err := n.openVerifiedImage(p.dir, p.Name)
+
+	slices.SortStableFunc(candidates, func(a, b imageFile) int { return cmp.Compare(b.TxID, a.TxID) })
+	for _, candidate := range candidates {
+		f, err := n.openVerifiedImage(candidate.dir, candidate.Name)
 		if err == nil {
-			return p.Name, f, nil
+			return candidate.Name, f, nil
 		}
-		n.log.Warn("this image cannot be downloaded", "dir", p.dir, "image", p.Name, "err", err)
+		n.log.Warn("this image cannot be downloaded", "dir", candidate.dir, "image", candidate.Name, "err", err)
 		errs = append(errs, err)
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return "", nil, err
 	}

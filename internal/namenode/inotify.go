@@ -22,8 +22,14 @@ type inotifyLog struct {
 }
 
 func (l *inotifyLog) init(cfg *Config, ns *namespace.State, reclaimer *journal.SpaceReclaimer) {
-	l.Log = inotify.New(inotify.Options{FS: cfg.FS, Dir: path.Join(cfg.NameDirs[0], "changes"), Keep: cfg.Durable.RetainedEvents, Log: cfg.Log,
-		HasSpace: func(size int64) bool { return reclaimer.EnsureSpace(cfg.NameDirs[0], size, 2) }})
+	l.Log = inotify.New(inotify.Options{
+		FS:       cfg.FS,
+		Dir:      path.Join(cfg.NameDirs[0], "changes"),
+		Keep:     cfg.Durable.RetainedEvents,
+		Log:      cfg.Log,
+		HasSpace: func(size int64) bool { return reclaimer.EnsureSpace(cfg.NameDirs[0], size, 2) },
+	})
+
 	if cfg.Group != nil || l.IsEnabled() {
 		l.enabled.Store(true)
 		ns.EnableEvents()
@@ -54,17 +60,18 @@ func (n *NameNode) CurrentEditLogTxID(c *protocol.Caller) (dfs.TxID, error) {
 }
 
 func (n *NameNode) enableInotify() {
-	f := &n.inotify
-	if f.enabled.Load() {
+	events := &n.inotify
+	if events.enabled.Load() {
 		return
 	}
-	f.Enable()
+
+	events.Enable()
 	n.nsMu.Lock()
 	defer n.nsMu.Unlock()
-	if !f.enabled.Load() {
-		f.ResetToImageTxID(n.ns.LastAppliedTxID())
+	if !events.enabled.Load() {
+		events.ResetToImageTxID(n.ns.LastAppliedTxID())
 		n.ns.EnableEvents()
-		f.enabled.Store(true)
+		events.enabled.Store(true)
 	}
 }
 
@@ -75,24 +82,25 @@ func (n *NameNode) EditsFromTxID(c *protocol.Caller, from dfs.TxID) (*protocol.E
 		return nil, err
 	}
 	n.enableInotify()
-	out := &protocol.EventList{Newest: n.inotify.LastTxID()}
+
+	reply := &protocol.EventList{Newest: n.inotify.LastTxID()}
 	found := 0
 	var err error
-	out.First, out.Last = n.inotify.Read(from, func(tx dfs.TxID, rec []byte) bool {
-		var list []protocol.Event
-		if list, err = namespace.DecodeEvents(rec); err != nil {
+	reply.First, reply.Last = n.inotify.Read(from, func(tx dfs.TxID, rec []byte) bool {
+		var events []protocol.Event
+		if events, err = namespace.DecodeEvents(rec); err != nil {
 			return false
 		}
-		if len(list) > 0 {
-			out.Batches = append(out.Batches, protocol.EventBatch{TxID: tx, Events: list})
+		if len(events) > 0 {
+			reply.Batches = append(reply.Batches, protocol.EventBatch{TxID: tx, Events: events})
 		}
-		found += len(list)
+		found += len(events)
 		return found < n.cfg.Durable.EventsPerCall
 	})
 	if err != nil {
 		return nil, err
 	}
-	return out, nil
+	return reply, nil
 }
 
 // AwaitEdits blocks until inotify events are available past the given transaction ID, or ctx ends.

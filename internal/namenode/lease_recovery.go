@@ -52,13 +52,13 @@ func (m *leaseManager) trackOpenFilesLocked(now time.Time) {
 	var after dfs.InodeID
 	size := batchsize.Limit(openFilesPageSize)
 	for page := m.ns.ListOpenFiles(after, size); len(page) > 0; page = m.ns.ListOpenFiles(after, size) {
-		for _, f := range page {
-			after = f.ID
-			m.renewals.TrackExistingHolder(f.Holder)
-			if b, ok := m.ns.PenultimateBlock(f.ID); ok && b.State == protocol.BlockCommitted {
+		for _, file := range page {
+			after = file.ID
+			m.renewals.TrackExistingHolder(file.Holder)
+			if b, ok := m.ns.PenultimateBlock(file.ID); ok && b.State == protocol.BlockCommitted {
 				m.committed.RecordCommitted(b.ID, false, now)
 			}
-			if b, ok := m.ns.LastBlock(f.ID); ok && b.State == protocol.BlockCommitted {
+			if b, ok := m.ns.LastBlock(file.ID); ok && b.State == protocol.BlockCommitted {
 				m.committed.RecordCommitted(b.ID, false, now)
 			}
 		}
@@ -101,21 +101,9 @@ func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, gi
 	var open namespace.OpenFile
 	closed := false
 	_, err := n.mutateNamespace(ctx, r, opRecoverLease, path, func(r *request) (op.Op, error) {
-		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
-			return nil, err
-		}
-		f, err := requireFileInode(&r.walk, path)
-		if err != nil {
-			return nil, err
-		}
-
-		last, ok := n.ns.LastBlock(f.ID)
-		if giveUp && ok && last.State != protocol.BlockCompleted {
-			n.leases.recoveries.GiveUp(last.ID)
-		}
-		open, _ = n.ns.LookupOpenFile(f.ID)
-		closed = !f.UnderConstruction
-		return nil, nil
+		var err error
+		open, closed, err = r.prepareRecoverLeaseLocked(path, giveUp)
+		return nil, err // releaseLease proposes the edits
 	})
 	if err != nil {
 		return false, err
@@ -133,6 +121,30 @@ func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, gi
 	return closed, err
 }
 
+// prepareRecoverLeaseLocked authorizes the recovery of a file's lease, and returns the open file
+// unless it is closed. With giveUp, the recovery of the last block no longer waits for the members
+// of the pipeline that do not respond.
+func (r *request) prepareRecoverLeaseLocked(
+	path string, giveUp bool,
+) (open namespace.OpenFile, closed bool, err error) {
+	n := r.n
+	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
+		return open, false, err
+	}
+	file, err := requireFileInode(&r.walk, path)
+	if err != nil {
+		return open, false, err
+	}
+
+	last, ok := n.ns.LastBlock(file.ID)
+	if giveUp && ok && last.State != protocol.BlockCompleted {
+		n.leases.recoveries.GiveUp(last.ID)
+	}
+
+	open, _ = n.ns.LookupOpenFile(file.ID)
+	return open, !file.UnderConstruction, nil
+}
+
 // trackReopenedBlock records that an append or truncate has reopened b. If an operator has given up
 // on its earlier pipeline, that does not apply to the new one.
 func (m *leaseManager) trackReopenedBlock(now time.Time, b dfs.Block) {
@@ -143,7 +155,9 @@ func (m *leaseManager) trackReopenedBlock(now time.Time, b dfs.Block) {
 // releaseLease takes the next step in the recovery of holder's lease on a file, and reports whether
 // the file has been closed. If it has to start a block recovery, CommitBlockSync closes the file a
 // few seconds later. A writer that has reopened the file since the caller saw holder keeps it.
-func (m *leaseManager) releaseLease(ctx context.Context, file dfs.InodeID, holder string) (closed bool, err error) {
+func (m *leaseManager) releaseLease(
+	ctx context.Context, file dfs.InodeID, holder string,
+) (closed bool, err error) {
 	m.nsMu.RLock()
 	open, ok := m.ns.LookupOpenFile(file)
 	hasNewWriter := open.Holder != holder && open.Holder != recoveryHolder
@@ -151,18 +165,21 @@ func (m *leaseManager) releaseLease(ctx context.Context, file dfs.InodeID, holde
 		m.nsMu.RUnlock()
 		return true, nil
 	}
-	o, err := m.planLeaseReleaseLocked(file)
+	edit, err := m.planLeaseReleaseLocked(file)
 	m.nsMu.RUnlock()
-	if err != nil || o == nil {
+	if err != nil || edit == nil {
 		return false, err
 	}
-	return m.executeLeaseRelease(ctx, file, holder, o)
+
+	return m.executeLeaseRelease(ctx, file, holder, edit)
 }
 
 // executeLeaseRelease logs the planned edit, and reports whether the file is closed.
-func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID, holder string, o op.Op) (closed bool, err error) {
-	result, err := m.host.Propose(ctx, o)
-	if _, isClose := o.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
+func (m *leaseManager) executeLeaseRelease(
+	ctx context.Context, file dfs.InodeID, holder string, edit op.Op,
+) (closed bool, err error) {
+	result, err := m.host.Propose(ctx, edit)
+	if _, isClose := edit.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
 		return m.releaseLease(ctx, file, holder) // the writer has opened a block meanwhile
 	}
 
@@ -172,11 +189,11 @@ func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID
 		m.nsMu.RUnlock()
 
 		var isOvertaken bool // the writer's close or another recovery came first
-		switch o := o.(type) {
+		switch edit := edit.(type) {
 		case *op.BeginRecovery:
 			isOvertaken = dfs.Is(err, dfs.LeaseExpired) && (!isOpen || open.Holder == recoveryHolder)
 		case *op.CommitSync:
-			isOvertaken = dfs.Is(err, dfs.Other) && (!isOpen || open.RecoveryID > o.Recovery)
+			isOvertaken = dfs.Is(err, dfs.Other) && (!isOpen || open.RecoveryID > edit.Recovery)
 		}
 		if isOvertaken {
 			return !isOpen, nil
@@ -196,12 +213,12 @@ func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID
 // releaseDeletedFileLeases releases the leases of files that were deleted while open but remain in
 // a snapshot. Otherwise the last blocks of these files would never be finalized.
 func (m *leaseManager) releaseDeletedFileLeases(ctx context.Context, files []dfs.InodeID) {
-	for _, f := range files {
+	for _, file := range files {
 		m.nsMu.RLock()
-		open, _ := m.ns.LookupOpenFile(f)
+		open, _ := m.ns.LookupOpenFile(file)
 		m.nsMu.RUnlock()
-		if _, err := m.releaseLease(ctx, f, open.Holder); err != nil {
-			m.log.Warn("cannot yet close a deleted file that is in a snapshot", "inode", f, "err", err)
+		if _, err := m.releaseLease(ctx, file, open.Holder); err != nil {
+			m.log.Warn("cannot yet close a deleted file that is in a snapshot", "inode", file, "err", err)
 		}
 	}
 }
@@ -213,8 +230,8 @@ func (m *leaseManager) planLeaseReleaseLocked(file dfs.InodeID) (op.Op, error) {
 	if !ok {
 		return nil, nil
 	}
-	if o, err := m.planCloseLocked(file); o != nil || err != nil {
-		return o, err
+	if edit, err := m.planCloseLocked(file); edit != nil || err != nil {
+		return edit, err
 	}
 
 	// The writer is fenced at once, even if the recovery must then wait. Only later attempts are
@@ -229,7 +246,7 @@ func (m *leaseManager) planLeaseReleaseLocked(file dfs.InodeID) (op.Op, error) {
 }
 
 // isBackingOffLocked reports whether it is too early to retry the recovery of a file's last block.
-// An attempt that relied on a witness is retried as soon as that has become stale.
+// An attempt that relied on a witness is retried as soon as that witness has become stale.
 func (m *leaseManager) isBackingOffLocked(file dfs.InodeID, minDelay, maxDelay time.Duration) bool {
 	open, _ := m.ns.LookupOpenFile(file)
 	last, _ := m.ns.LastBlock(file)
@@ -244,7 +261,8 @@ func (m *leaseManager) planCloseLocked(file dfs.InodeID) (op.Op, error) {
 	head := op.Head{Time: m.host.NowMillis()}
 	last, hasLast := m.ns.LastBlock(file)
 	penultimate, hasPenultimate := m.ns.PenultimateBlock(file)
-	waiting := func(b op.BlockInfo) bool {
+
+	isWaiting := func(b op.BlockInfo) bool {
 		if b.State != protocol.BlockCommitted {
 			return false
 		}
@@ -253,10 +271,14 @@ func (m *leaseManager) planCloseLocked(file dfs.InodeID) (op.Op, error) {
 	}
 
 	switch {
-	case (hasPenultimate && waiting(penultimate)) || (hasLast && waiting(last)):
+	case (hasPenultimate && isWaiting(penultimate)) || (hasLast && isWaiting(last)):
 		path, _ := m.ns.Path(file)
-		return nil, &dfs.Error{Kind: dfs.BeingCreated, Path: path,
-			Msg: "Failed to release lease for file " + path + ". Committed blocks are waiting to be minimally replicated. Try again later."}
+		return nil, &dfs.Error{
+			Kind: dfs.BeingCreated,
+			Path: path,
+			Msg: "Failed to release lease for file " + path +
+				". Committed blocks are waiting to be minimally replicated. Try again later.",
+		}
 	case !hasLast || last.State == protocol.BlockCompleted:
 		return &op.Close{Head: head, File: file}, nil
 	case last.State == protocol.BlockCommitted && !m.needsRecoveryToFinalizeLocked(last):
@@ -289,19 +311,23 @@ func (m *leaseManager) isUnderRecoveryLocked(b op.BlockInfo) bool {
 }
 
 // describeLastBlockLocked returns the logged facts about the incomplete last block of an open file.
-func (m *leaseManager) describeLastBlockLocked(open *namespace.OpenFile, last op.BlockInfo) blockmanager.LoggedBlock {
-	b := blockmanager.LoggedBlock{
-		Block: last.Block, Pipeline: open.Pipeline, Exact: last.State != protocol.BlockUnderConstruction,
+func (m *leaseManager) describeLastBlockLocked(
+	open *namespace.OpenFile, last op.BlockInfo,
+) blockmanager.LoggedBlock {
+	logged := blockmanager.LoggedBlock{
+		Block:       last.Block,
+		Pipeline:    open.Pipeline,
+		Exact:       last.State != protocol.BlockUnderConstruction,
 		Replication: replicationForNewBlock(m.ns.EffectiveStoragePolicy(last.File), last.Replication),
 		GiveUp:      m.recoveries.IsGivenUp(last.ID),
 	}
-	if !b.Exact {
-		b.Unsynced = max(last.Length-open.BindingLength, 0)
+	if !logged.Exact {
+		logged.Unsynced = max(last.Length-open.BindingLength, 0)
 	}
 	if last.EC != nil {
-		b.Replication = last.EC.TotalUnits()
+		logged.Replication = last.EC.TotalUnits()
 	}
-	return b
+	return logged
 }
 
 // recoveryStep says how the recovery of a last block can go on. If neither wait nor abandon is set,
@@ -325,20 +351,22 @@ func (m *leaseManager) chooseRecoveryStepLocked(open *namespace.OpenFile, last o
 		return recoveryStep{}
 	}
 
-	e := m.blocks.CollectRecoveryEvidence(m.describeLastBlockLocked(open, last))
+	evidence := m.blocks.CollectRecoveryEvidence(m.describeLastBlockLocked(open, last))
 	if last.EC != nil { // striped files can't be synced, so an open block group has no acknowledged data
-		wait := e.MayMemberReturn() && !e.GiveUp
+		wait := evidence.MayMemberReturn() && !evidence.GiveUp
 		return recoveryStep{wait: wait, abandon: !wait}
 	}
 
-	d := blockrecovery.Decide(e.Evidence)
-	wait := d.Verdict == blockrecovery.Wait
-	return recoveryStep{wait: wait, abandon: !wait && !e.CanAskMembers(), unproven: d.Unproven}
+	decision := blockrecovery.Decide(evidence.Evidence)
+	wait := decision.Verdict == blockrecovery.Wait
+	return recoveryStep{wait: wait, abandon: !wait && !evidence.CanAskMembers(), unproven: decision.Unproven}
 }
 
 // continueLeaseRecovery decides how to recover a file, now that its writer is fenced and its last
 // block can no longer change. It reports whether the file is closed.
-func (m *leaseManager) continueLeaseRecovery(ctx context.Context, file dfs.InodeID, recoveryID dfs.GenStamp) (closed bool, err error) {
+func (m *leaseManager) continueLeaseRecovery(
+	ctx context.Context, file dfs.InodeID, recoveryID dfs.GenStamp,
+) (closed bool, err error) {
 	m.nsMu.RLock()
 	open, _ := m.ns.LookupOpenFile(file)
 	if open.RecoveryID != recoveryID {
@@ -347,12 +375,12 @@ func (m *leaseManager) continueLeaseRecovery(ctx context.Context, file dfs.Inode
 	}
 
 	last, _ := m.ns.LastBlock(file)
-	o, err := m.planCloseLocked(file)
-	if o == nil && err == nil {
+	edit, err := m.planCloseLocked(file)
+	if edit == nil && err == nil {
 		switch step := m.chooseRecoveryStepLocked(&open, last); {
 		case step.abandon:
 			last.Length = m.collectEvidenceLocked(last).Block.Length
-			o = m.setAwaitedMembersLocked(m.abandonLastBlock(last, recoveryID, step.unproven), nil)
+			edit = m.setAwaitedMembersLocked(m.abandonLastBlock(last, recoveryID, step.unproven), nil)
 		case step.wait:
 			m.log.Warn("lease recovery is waiting for a DataNode of the last block's pipeline",
 				"inode", file, "block", last.Block.String())
@@ -364,33 +392,47 @@ func (m *leaseManager) continueLeaseRecovery(ctx context.Context, file dfs.Inode
 	}
 	m.nsMu.RUnlock()
 
-	if o == nil {
+	if edit == nil {
 		return false, err
 	}
-	return m.executeLeaseRelease(ctx, file, recoveryHolder, o)
+	return m.executeLeaseRelease(ctx, file, recoveryHolder, edit)
 }
 
 // scheduleTruncateRecovery schedules the first recovery of the block that a truncate shortens.
-func (m *leaseManager) scheduleTruncateRecovery(t *op.TruncateResult) {
+func (m *leaseManager) scheduleTruncateRecovery(truncate *op.TruncateResult) {
 	m.nsMu.RLock()
 	defer m.nsMu.RUnlock()
-	if b, ok := m.ns.Block(t.Last.ID); ok && b.State == protocol.BlockUnderRecovery && b.GenStamp <= t.GenStamp {
-		m.scheduleBlockRecoveryLocked(t.File, t.GenStamp, t.Last.Length-t.NewLength, false)
+	block, ok := m.ns.Block(truncate.Last.ID)
+	if ok && block.State == protocol.BlockUnderRecovery && block.GenStamp <= truncate.GenStamp {
+		truncateBytes := truncate.Last.Length - truncate.NewLength
+		m.scheduleBlockRecoveryLocked(truncate.File, truncate.GenStamp, truncateBytes, false)
 	}
 }
 
 // scheduleBlockRecoveryLocked schedules a recovery of a file's last block. recoveryID must already
 // be in the edit log. truncateBytes is the number of bytes that a truncate removes, if it is known.
-func (m *leaseManager) scheduleBlockRecoveryLocked(file dfs.InodeID, recoveryID dfs.GenStamp, truncateBytes int64, unproven bool) {
+func (m *leaseManager) scheduleBlockRecoveryLocked(
+	file dfs.InodeID, recoveryID dfs.GenStamp, truncateBytes int64, unproven bool,
+) {
 	now := time.Now()
 	open, _ := m.ns.LookupOpenFile(file)
 	last, _ := m.ns.LastBlock(file)
-	recovery := blockmanager.Recovery{Block: m.describeLastBlockLocked(&open, last), ID: recoveryID, NewLength: -1}
+	recovery := blockmanager.Recovery{
+		Block:     m.describeLastBlockLocked(&open, last),
+		ID:        recoveryID,
+		NewLength: -1,
+	}
 	if recovery.Block.Exact {
 		recovery.NewLength = last.Length
 	}
 
-	next := lease.Recovery{File: file, GenStamp: recoveryID, StartTime: now, TruncateBytes: truncateBytes, Unproven: unproven}
+	next := lease.Recovery{
+		File:          file,
+		GenStamp:      recoveryID,
+		StartTime:     now,
+		TruncateBytes: truncateBytes,
+		Unproven:      unproven,
+	}
 	if source, copied := m.ns.TruncateSourceBlock(file); copied {
 		recovery.Source = source.Block
 		next.Source, next.TruncateBytes = source.ID, source.Length-last.Length
@@ -400,24 +442,32 @@ func (m *leaseManager) scheduleBlockRecoveryLocked(file dfs.InodeID, recoveryID 
 	}
 
 	if m.recoveries.RecordScheduled(last.ID, next, m.retry) && !m.blocks.StartBlockRecovery(now, recovery) {
-		m.log.Warn("no live DataNode has a replica of a block under recovery; will retry", "block", last.Block.String())
+		m.log.Warn("no live DataNode has a replica of a block under recovery; will retry",
+			"block", last.Block.String())
 	}
 }
 
 // abandonLastBlock returns the edit that closes a file whose last block has no usable replica.
 //
-// b has the binding length. If that is 0, the block is dropped. Otherwise it is kept and reported as
-// missing, so that the data loss is visible.
-func (m *leaseManager) abandonLastBlock(b op.BlockInfo, recoveryID dfs.GenStamp, unproven bool) *op.CommitSync {
-	o := &op.CommitSync{
-		Head: op.Head{Time: m.host.NowMillis()}, Block: b.Block, Close: true, Remove: b.Length == 0,
-		Recovery: recoveryID, Unproven: unproven,
+// last has the binding length. If that is 0, the block is dropped. Otherwise it is kept and
+// reported as missing, so that the data loss is visible.
+func (m *leaseManager) abandonLastBlock(
+	last op.BlockInfo, recoveryID dfs.GenStamp, unproven bool,
+) *op.CommitSync {
+	edit := &op.CommitSync{
+		Head:     op.Head{Time: m.host.NowMillis()},
+		Block:    last.Block,
+		Close:    true,
+		Remove:   last.Length == 0,
+		Recovery: recoveryID,
+		Unproven: unproven,
 	}
-	if !o.Remove {
-		m.log.Error("closing a file whose last block has lost acknowledged data", "inode", b.File, "block", b.Block.String(), "length", b.Length)
-		o.GenStamp, o.Length = b.GenStamp, b.Length
+	if !edit.Remove {
+		m.log.Error("closing a file whose last block has lost acknowledged data",
+			"inode", last.File, "block", last.Block.String(), "length", last.Length)
+		edit.GenStamp, edit.Length = last.GenStamp, last.Length
 	}
-	return o
+	return edit
 }
 
 // CommitBlockSync processes the result of a block recovery from its primary DataNode, like HDFS's
@@ -431,6 +481,7 @@ func (n *NameNode) CommitBlockSync(ctx context.Context, req *control.CommitSyncR
 
 func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitSyncRequest) error {
 	req.Block.ID = m.recoveries.CopyOnTruncateTarget(req.Block.ID)
+
 	m.nsMu.RLock()
 	stored, ok := m.ns.Block(req.Block.ID)
 	m.nsMu.RUnlock()
@@ -440,6 +491,7 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 		}
 		return dfs.Errorf(dfs.Other, "%s in a block recovery is unknown", req.Block)
 	}
+
 	matchesStored := stored.GenStamp == req.NewStamp && stored.Length == req.NewLength
 	if stored.State == protocol.BlockCompleted && matchesStored {
 		return nil // the DataNode has already reported this recovery
@@ -447,7 +499,9 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 
 	scheduled, _ := m.recoveries.LastRecovery(req.Block.ID)
 	if scheduled.GenStamp != req.NewStamp {
-		return dfs.Errorf(dfs.Other, "the recovery of %s with generation stamp %d is not the most recently scheduled one", req.Block, req.NewStamp)
+		return dfs.Errorf(dfs.Other,
+			"the recovery of %s with generation stamp %d is not the most recently scheduled one",
+			req.Block, req.NewStamp)
 	}
 
 	if stored.EC != nil {
@@ -455,23 +509,33 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 		// that.
 		req.Delete = req.Delete || req.NewLength == 0
 	}
-	o := &op.CommitSync{
-		Head: op.Head{Time: m.host.NowMillis()}, Block: req.Block, GenStamp: req.NewStamp, Length: req.NewLength,
-		Close: req.Close, Remove: req.Delete, Recovery: req.NewStamp, Unproven: req.Unproven || scheduled.Unproven,
+
+	edit := &op.CommitSync{
+		Head:     op.Head{Time: m.host.NowMillis()},
+		Block:    req.Block,
+		GenStamp: req.NewStamp,
+		Length:   req.NewLength,
+		Close:    req.Close,
+		Remove:   req.Delete,
+		Recovery: req.NewStamp,
+		Unproven: req.Unproven || scheduled.Unproven,
 	}
 
 	recovered := req.Targets
 	m.nsMu.RLock()
-	e := m.collectEvidenceLocked(stored)
+	evidence := m.collectEvidenceLocked(stored)
 	m.nsMu.RUnlock()
-	stored.Length = e.Block.Length // the binding length, without the writer's hints
+
+	stored.Length = evidence.Block.Length // the binding length, without the writer's hints
 	losesBindingBytes := req.NewLength < stored.Length || (req.Delete && stored.Length > 0)
 	switch {
 	case losesBindingBytes:
-		if e.IsIncomplete() && !e.GiveUp { // a Hadoop DataNode ignores the members that do not respond
-			return dfs.Errorf(dfs.Other, "not abandoning %s: DataNodes that may have it are unavailable", req.Block)
+		// A Hadoop DataNode ignores the members that do not respond.
+		if evidence.IsIncomplete() && !evidence.GiveUp {
+			return dfs.Errorf(dfs.Other,
+				"not abandoning %s: DataNodes that may have it are unavailable", req.Block)
 		}
-		o, recovered = m.abandonLastBlock(stored, req.NewStamp, o.Unproven), nil
+		edit, recovered = m.abandonLastBlock(stored, req.NewStamp, edit.Unproven), nil
 	case stored.EC != nil || !req.Delete:
 		// Set the locations before the edit completes the block, so that only the recovered
 		// replicas count.
@@ -479,39 +543,48 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 	}
 
 	m.nsMu.RLock()
-	o = m.setAwaitedMembersLocked(o, recovered)
+	edit = m.setAwaitedMembersLocked(edit, recovered)
 	m.nsMu.RUnlock()
-	if _, err := m.host.Propose(ctx, o); err != nil {
+
+	if _, err := m.host.Propose(ctx, edit); err != nil {
 		return err
 	}
 	m.recoveries.Remove(req.Block.ID)
 	return nil
 }
 
-// setAwaitedMembersLocked adds the members that have missed a recovery to its edit o, if that leaves
-// the length unproven, and returns o. recovered lists the replicas that have taken part.
+// setAwaitedMembersLocked adds the members that have missed a recovery to its edit, if their
+// absence leaves the length unproven, and returns the edit. recovered lists the replicas that have
+// taken part.
 //
-// If the block ends up shorter than its writer has reported, it logs that. The length is then proven
-// only if all members have taken part, since the missing bytes may return with another one's disk.
-func (m *leaseManager) setAwaitedMembersLocked(o *op.CommitSync, recovered []protocol.Target) *op.CommitSync {
-	b, ok := m.ns.Block(o.Block.ID)
-	if ok && max(o.Length, 0) < b.Length {
-		o.Unproven = true
+// If the block ends up shorter than its writer has reported, a warning is logged. The length is then
+// proven only if all members have taken part, since the missing bytes may return with the disk of an
+// absent member.
+func (m *leaseManager) setAwaitedMembersLocked(
+	edit *op.CommitSync, recovered []protocol.Target,
+) *op.CommitSync {
+	stored, ok := m.ns.Block(edit.Block.ID)
+	if ok && max(edit.Length, 0) < stored.Length {
+		edit.Unproven = true
 		m.log.Warn("lease recovery has found fewer bytes than the writer had flushed",
-			"path", m.ns.ShortPath(b.File), "block", b.Block.String(),
-			"flushed", b.Length, "length", max(o.Length, 0))
+			"path", m.ns.ShortPath(stored.File), "block", stored.Block.String(),
+			"flushed", stored.Length, "length", max(edit.Length, 0))
 	}
-	if !ok || !o.Unproven {
-		return o
+	if !ok || !edit.Unproven {
+		return edit
 	}
 
-	pipeline := m.collectEvidenceLocked(b).Pipeline
-	awaited := slices.DeleteFunc(slices.Clone(pipeline), func(x blockrecovery.Member) bool {
-		return slices.ContainsFunc(recovered, func(t protocol.Target) bool { return t.Node.UUID == x.Node })
+	pipeline := m.collectEvidenceLocked(stored).Pipeline
+	awaited := slices.DeleteFunc(slices.Clone(pipeline), func(member blockrecovery.Member) bool {
+		return slices.ContainsFunc(recovered, func(target protocol.Target) bool {
+			return target.Node.UUID == member.Node
+		})
 	})
-	o.Unproven = len(pipeline) == 0 || len(awaited) > 0 // the stale members may have responded after all
-	o.Awaited = awaited
-	return o
+
+	// The stale members may have responded after all.
+	edit.Unproven = len(pipeline) == 0 || len(awaited) > 0
+	edit.Awaited = awaited
+	return edit
 }
 
 // collectEvidenceLocked returns what is known about the incomplete last block of an open file.
@@ -557,6 +630,7 @@ func (m *leaseManager) checkLeases(ctx context.Context, now time.Time) {
 	if m.safeMode.IsOn() {
 		return
 	}
+
 	for _, holder := range m.renewals.HardExpiredHolders(now) {
 		m.releaseLeasesOfHolder(ctx, holder)
 	}
@@ -578,17 +652,18 @@ func (m *leaseManager) releaseLeasesOfHolder(ctx context.Context, holder string)
 	m.nsMu.RLock()
 	files := m.ns.AppendLeasedFiles(nil, holder)
 	m.nsMu.RUnlock()
-	for _, f := range files {
+
+	for _, file := range files {
 		m.nsMu.RLock()
-		isTooEarly := m.isBackingOffLocked(f, 0, lease.MaxRecoveryBackoff)
+		isTooEarly := m.isBackingOffLocked(file, 0, lease.MaxRecoveryBackoff)
 		m.nsMu.RUnlock()
 		if isTooEarly {
 			continue
 		}
 
-		_, err := m.releaseLease(ctx, f, holder)
+		_, err := m.releaseLease(ctx, file, holder)
 		if err != nil && !dfs.Is(err, dfs.BeingCreated) && !dfs.Is(err, dfs.LeaseExpired) {
-			m.log.Warn("cannot release a lease", "holder", holder, "inode", f, "err", err)
+			m.log.Warn("cannot release a lease", "holder", holder, "inode", file, "err", err)
 		}
 	}
 }
@@ -598,13 +673,14 @@ func (m *leaseManager) completeCommittedBlocks(ctx context.Context, now time.Tim
 	if m.safeMode.IsOn() {
 		return
 	}
+
 	for _, id := range m.committed.List() {
 		var replicated, overdue bool
 		m.nsMu.RLock()
-		b, ok := m.ns.Block(id)
-		if ok && b.State == protocol.BlockCommitted {
-			replicated, overdue = m.checkCommittedBlockLocked(b, now)
-			overdue = overdue && !m.isUnderRecoveryLocked(b)
+		block, ok := m.ns.Block(id)
+		if ok && block.State == protocol.BlockCommitted {
+			replicated, overdue = m.checkCommittedBlockLocked(block, now)
+			overdue = overdue && !m.isUnderRecoveryLocked(block)
 		} else {
 			m.committed.Remove(id)
 		}
@@ -613,9 +689,14 @@ func (m *leaseManager) completeCommittedBlocks(ctx context.Context, now time.Tim
 			continue
 		}
 
-		o := &op.UpdateBlocks{Head: op.Head{Time: m.host.NowMillis()}, File: b.File, Action: op.BlockComplete, Block: b.Block}
-		if _, err := m.host.Propose(ctx, o); err != nil {
-			m.log.Debug("cannot complete a committed block", "block", b.Block.String(), "err", err)
+		edit := &op.UpdateBlocks{
+			Head:   op.Head{Time: m.host.NowMillis()},
+			File:   block.File,
+			Action: op.BlockComplete,
+			Block:  block.Block,
+		}
+		if _, err := m.host.Propose(ctx, edit); err != nil {
+			m.log.Debug("cannot complete a committed block", "block", block.Block.String(), "err", err)
 			continue
 		}
 		m.committed.Remove(id)

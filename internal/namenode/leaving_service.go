@@ -14,10 +14,10 @@ var leavingActivities = map[dfs.AdminState]string{
 
 func isLeavingService(node *dfs.DataNodeInfo) bool { return leavingActivities[node.Admin] != "" }
 
-// addLeavingProblems says what each DataNode that is leaving service waits for. One that waits only
-// for the next periodic check is no problem.
-func addLeavingProblems(list *health.Problems, s *blockmanager.Stats, nodes []blockmanager.NodeState) {
-	hasRepairs := s.Blocks.LowRedundancy+s.Blocks.Missing+s.Blocks.PendingRepair > 0
+// addLeavingProblems says what each DataNode that is leaving service waits for. A DataNode that
+// waits only for the next periodic check is no problem.
+func addLeavingProblems(list *health.Problems, stats *blockmanager.Stats, nodes []blockmanager.NodeState) {
+	hasRepairs := stats.Blocks.LowRedundancy+stats.Blocks.Missing+stats.Blocks.PendingRepair > 0
 	for _, node := range nodes {
 		if !isLeavingService(node.Info) {
 			continue

@@ -44,13 +44,14 @@ type cachedPage struct {
 // current version. seen reports whether the page was listed recently, which makes its response
 // worth caching.
 func (c *listingCache) get(version namespace.ListingVersion) (response []byte, seen bool) {
-	if k := c[version.Dir%listingCacheSlots].Load(); k.matchesVersion(version) {
-		for i := range k.pages {
-			if k.pages[i].after == version.After {
-				return k.pages[i].response, true
+	if cached := c[version.Dir%listingCacheSlots].Load(); cached.matchesVersion(version) {
+		for i := range cached.pages {
+			if cached.pages[i].after == version.After {
+				return cached.pages[i].response, true
 			}
 		}
 	}
+
 	c.put(version, nil)
 	return nil, false
 }
@@ -65,16 +66,24 @@ func (d *cachedDirListing) matchesVersion(version namespace.ListingVersion) bool
 func (c *listingCache) put(version namespace.ListingVersion, response []byte) {
 	slot := &c[version.Dir%listingCacheSlots]
 	old := slot.Load()
-	k := &cachedDirListing{version: version, size: len(response), pages: []cachedPage{{strings.Clone(version.After), response}}}
-	k.version.After = ""
+
+	updated := &cachedDirListing{
+		version: version,
+		size:    len(response),
+		pages:   []cachedPage{{strings.Clone(version.After), response}},
+	}
+	updated.version.After = ""
 	if old.matchesVersion(version) {
-		for _, x := range old.pages {
-			if x.after != version.After {
-				k.pages, k.size = append(k.pages, x), k.size+len(x.response)
+		for _, page := range old.pages {
+			if page.after != version.After {
+				updated.pages = append(updated.pages, page)
+				updated.size += len(page.response)
 			}
 		}
 	}
-	if k.size <= maxCachedDirBytes && len(k.pages) <= maxCachedPages {
-		slot.CompareAndSwap(old, k) // if another goroutine updated this cache slot first, keep its entry
+
+	if updated.size <= maxCachedDirBytes && len(updated.pages) <= maxCachedPages {
+		// If another goroutine has updated this slot first, keep its entry.
+		slot.CompareAndSwap(old, updated)
 	}
 }

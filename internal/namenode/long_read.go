@@ -12,10 +12,10 @@ import (
 )
 
 // A long read is a call whose work grows with a subtree or a volume: a content summary, a snapshot
-// diff, a permission check, fsck, a full block report or a scan of the block manager. It works in batches, and holds the
-// namespace lock only during a batch. The batches of all users take turns on all processors but
-// one, which is left to short calls, heartbeats and Raft. The first batch needs no turn, so a call
-// that turns out to be quick never waits for the long ones.
+// diff, a permission check, fsck, a full block report or a scan of the block manager. It works in
+// batches, and holds the namespace lock only during a batch. The batches of all users take turns on
+// all processors but one, which is left to short calls, heartbeats and Raft. The first batch needs
+// no turn, so a call that turns out to be quick never waits for the long ones.
 
 const (
 	// smallSubtreeSize is the number of inodes that a long read visits before its first turn.
@@ -25,8 +25,8 @@ const (
 	// maxLargeDiffsPerUser limits a user's diffs that are beyond their first batch, and thus their
 	// memory.
 	maxLargeDiffsPerUser = 4
-	// maxLargeWalksPerUser does the same for walks, each of which keeps the directories that it has yet
-	// to visit. It does not apply to fsck, which keeps few and may wait for its client.
+	// maxLargeWalksPerUser does the same for walks, each of which keeps the directories that it has
+	// yet to visit. It does not apply to fsck, which keeps few and may wait for its client.
 	maxLargeWalksPerUser = 32
 )
 
@@ -74,18 +74,20 @@ func (l *longRead) end() {
 
 func (l *longRead) hasYielded() bool { return l.turn != nil }
 
-// yield releases the turn and the slot that the call has on its port, runs work unless it is nil, and
-// waits for the next turn. It fails if the caller has gone. The namespace lock must not be held.
+// yield releases the turn and the slot that the call has on its port, runs work unless it is nil,
+// and waits for the next turn. It fails if the caller has gone. The namespace lock must not be held.
 func (l *longRead) yield(work func()) error {
 	if l.turn == nil {
 		l.turn = &fairqueue.Request{Context: l.ctx, User: l.queues.turns.Join(l.user)}
 	}
+
 	l.turn.Release()
 	fairqueue.StepAside(l.ctx)
 	if work != nil {
 		work()
 		fairqueue.StepAside(l.ctx) // work may have called fairqueue.Continue
 	}
+
 	// While a goroutine keeps running, the Go runtime may poll the network only every 10 ms.
 	runtime.Gosched()
 	if err := l.turn.Acquire(); err != nil {
@@ -102,7 +104,7 @@ func (l *longRead) yieldLocked(work func()) error {
 }
 
 // pauseDiffLocked is the namespace.Pause of a diff, whose result grows with every batch. Before the
-// second batch, it waits until the user has fewer than maxLargeDiffsPerUser of them.
+// second batch, it waits until the user has fewer than maxLargeDiffsPerUser other large diffs.
 func (l *longRead) pauseDiffLocked(work func()) error {
 	if work == nil && l.largeDiff == nil {
 		l.largeDiff = &fairqueue.Request{Context: l.ctx, User: l.queues.largeDiffs.Join(l.user)}
@@ -117,10 +119,12 @@ func (l *longRead) finishWalkLocked(ns *namespace.State, step func(*namespace.St
 	if step(ns, batchsize.Limit(smallSubtreeSize)) {
 		return nil
 	}
-	place := &fairqueue.Request{Context: l.ctx, User: l.queues.largeWalks.Join(l.user)}
-	defer place.User.Leave()
-	defer place.Release()
-	err := l.yieldLocked(func() { _ = place.Acquire() }) // yield reports that the caller has gone
+
+	slot := &fairqueue.Request{Context: l.ctx, User: l.queues.largeWalks.Join(l.user)}
+	defer slot.User.Leave()
+	defer slot.Release()
+
+	err := l.yieldLocked(func() { _ = slot.Acquire() }) // yield reports that the caller has gone
 	for err == nil && !step(ns, batchsize.Limit(walkBatchSize)) {
 		err = l.yieldLocked(nil)
 	}

@@ -10,11 +10,12 @@ import (
 )
 
 // addSpaceProblems adds the problems of full disks. mayReturn is the result of mayReplicasReturn.
-func (n *NameNode) addSpaceProblems(list *health.Problems, s *blockmanager.Stats, mayReturn bool) {
+func (n *NameNode) addSpaceProblems(list *health.Problems, stats *blockmanager.Stats, mayReturn bool) {
 	if dirs, _ := n.journal.FullDirs(); len(dirs) > 0 {
 		list.Add(health.NameNodeDirectoryFailed, health.Critical, describeFullDirs(dirs), fullDirRemedy)
 	}
-	if s.Remaining >= s.Capacity/10 {
+
+	if stats.Remaining >= stats.Capacity/10 {
 		return
 	}
 	remedy := "Add disks or DataNodes, or delete files. " + n.explainRetainedFiles() +
@@ -31,16 +32,20 @@ func (n *NameNode) explainRetainedFiles() string {
 	n.nsMu.RLock()
 	counts, isUpgrading := n.ns.Counts(), n.ns.Upgrade().TxID != 0
 	n.nsMu.RUnlock()
+
 	text := "Each user's trash retains deleted files until that user runs fs -expunge -immediate. "
 	if counts.Snapshots > 0 {
-		text += "Snapshots retain them too: find them with fs lsSnapshottableDir, and run fs -deleteSnapshot DIR NAME. "
+		text += "Snapshots retain them too: " +
+			"find them with fs lsSnapshottableDir, and run fs -deleteSnapshot DIR NAME. "
 	}
 	if isUpgrading {
 		counts.Points-- // the upgrade's own
-		text += "The rolling upgrade retains them too: once you need no rollback, run fs dfsadmin -rollingUpgrade finalize. "
+		text += "The rolling upgrade retains them too: " +
+			"once you need no rollback, run fs dfsadmin -rollingUpgrade finalize. "
 	}
 	if counts.Points > 0 {
-		text += "Restore points retain them too: run fs dfsadmin -restorePoint list, and fs dfsadmin -restorePoint delete NAME. "
+		text += "Restore points retain them too: " +
+			"run fs dfsadmin -restorePoint list, and fs dfsadmin -restorePoint delete NAME. "
 	}
 	if counts.DeletedDataBlocks > 0 {
 		text += "Parity groups retain them until a new parity block is written: if that does not " +
@@ -57,15 +62,19 @@ func describeFullDirs(dirs []string) string {
 }
 
 // isLogSpaceExhausted reports whether the edit log has only its reserved space left, which must
-// last for deletions. A peer of a Raft group uses it up instead, so that another one takes over,
-// unless the DataNodes are full too.
+// last for deletions. A peer of a Raft group uses that space up instead, so that another peer takes
+// over, unless the DataNodes are full too.
 func (n *NameNode) isLogSpaceExhausted() bool {
-	_, all := n.journal.FullDirs()
-	if !all || n.IsStandalone() {
-		return all
+	_, areAllFull := n.journal.FullDirs()
+	if !areAllFull || n.IsStandalone() {
+		return areAllFull
 	}
-	o := n.blocks.FindPlacementObstacles(&blockmanager.PlaceRequest{Size: n.cfg.Files.Defaults.BlockSize, Count: 1})
-	return o.Usable == 0 && o.Full > 0
+
+	obstacles := n.blocks.FindPlacementObstacles(&blockmanager.PlaceRequest{
+		Size:  n.cfg.Files.Defaults.BlockSize,
+		Count: 1,
+	})
+	return obstacles.Usable == 0 && obstacles.Full > 0
 }
 
 // checkLogSpace keeps writers that retry on a full cluster from using up the log's reserved space.

@@ -26,11 +26,18 @@ func (n *NameNode) MetaSaveReport(c *protocol.Caller, maxMissingBlocks int) (*Me
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	w := &MetaSaveReport{Counts: n.ns.Counts(), Blocks: n.blocks.Stats(r.now), Nodes: n.blocks.Nodes(dfs.ReportAll),
-		Live: len(n.blocks.Nodes(dfs.ReportLive)), Dead: len(n.blocks.Nodes(dfs.ReportDead))}
-	w.Missing = n.health.missingBlocksLocked(maxMissingBlocks)
+	report := &MetaSaveReport{
+		Counts: n.ns.Counts(),
+		Blocks: n.blocks.Stats(r.now),
+		Nodes:  n.blocks.Nodes(dfs.ReportAll),
+		Live:   len(n.blocks.Nodes(dfs.ReportLive)),
+		Dead:   len(n.blocks.Nodes(dfs.ReportDead)),
+	}
+	report.Missing = n.health.missingBlocksLocked(maxMissingBlocks)
+
 	r.addAuditEntry(nil, "metaSave", "", "", nil)
-	return w, nil
+	return report, nil
 }

@@ -41,29 +41,36 @@ type prepareFunc func(r *request) (op.Op, error)
 //
 // The result is that of the edit, or of an earlier attempt in the retry cache. It is nil if prepare
 // returns no edit.
-func (n *NameNode) mutateNamespace(ctx context.Context, r *request, call operation, path string, prepare prepareFunc) (any, error) {
+func (n *NameNode) mutateNamespace(
+	ctx context.Context, r *request, call operation, path string, prepare prepareFunc,
+) (any, error) {
 	r.retryID = retryCacheKey(r.c.ID, r.who.User, call, path)
 	for range maxConflictRetries {
 		term := n.ActiveTerm()
-		op, err := n.prepareEditOp(r, call, path, prepare)
+		edit, err := n.prepareEditOp(r, call, path, prepare)
 		if errors.Is(err, errLockWasReleased) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		if op == nil {
+		if edit == nil {
 			// Committing an edit would have proved that this NameNode is still the leader. There is
 			// no edit, so confirm the leadership before responding.
 			return r.cachedResult, n.ConfirmTerm(ctx, term)
 		}
 
-		result, err := n.Propose(ctx, op)
+		result, err := n.Propose(ctx, edit)
 		if !dfs.Is(err, dfs.Conflict) {
 			return result, err
 		}
 	}
-	return nil, &dfs.Error{Kind: dfs.Retriable, Path: path, Msg: "Concurrent operations keep changing " + path + " or its ancestors. Try again."}
+
+	return nil, &dfs.Error{
+		Kind: dfs.Retriable,
+		Path: path,
+		Msg:  "Concurrent operations keep changing " + path + " or its ancestors. Try again.",
+	}
 }
 
 // retryCacheKey returns a call's key in the retry cache: a digest of the call ID, user, operation
@@ -75,16 +82,19 @@ func retryCacheKey(id protocol.CallID, user string, call operation, path string)
 	if id.IsZero() {
 		return id
 	}
+
 	var buf [256]byte
 	text := append(binary.AppendUvarint(buf[:0], uint64(len(user))), user...)
 	userSum := binary.BigEndian.AppendUint64(make([]byte, 0, 8), xxhash.Sum64(text))
 	text = append(text, id.Client[:]...)
 	clientSum := binary.BigEndian.AppendUint64(make([]byte, 0, 8), xxhash.Sum64(text))
+
 	for _, field := range [...]string{call.retryKey, path} {
 		text = binary.AppendUvarint(text, uint64(len(field)))
 		text = append(text, field...)
 	}
 	callSum := sha256.Sum256(text)
+
 	copy(id.Client[:], callSum[:])
 	copy(id.Client[:namespace.RetryKeyClientBytes], clientSum)
 	copy(id.Client[:namespace.RetryKeyUserBytes], userSum)
@@ -97,12 +107,14 @@ func (n *NameNode) logRetryCacheLimits(ctx context.Context) error {
 		Capacity: n.cfg.Durable.RetryCacheCapacity,
 		ExpiryMS: n.cfg.Durable.RetryCacheExpiry.Milliseconds(),
 	}
+
 	n.nsMu.RLock()
 	have := n.ns.RetryCacheLimits()
 	n.nsMu.RUnlock()
 	if have == want {
 		return nil
 	}
+
 	_, err := n.Propose(ctx, want.NewOp(n.NowMillis()))
 	return err
 }
@@ -140,56 +152,56 @@ func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepar
 	}
 
 	r.mutating, r.resultPerms = true, audit.Rights{}
-	o, err := prepare(r)
+	edit, err := prepare(r)
 	r.mutating = false
 	if errors.Is(err, errLockWasReleased) {
 		return nil, err
 	}
 
 	// An idempotent edit is safe to repeat. Any other outcome may be due to an earlier attempt.
-	isIdempotentEdit := o != nil && err == nil && op.CommonHeader(o).Call.IsZero()
+	isIdempotentEdit := edit != nil && err == nil && op.CommonHeader(edit).Call.IsZero()
 	if !isIdempotentEdit {
 		if err := n.ns.CheckCallNotEvicted(r.retryID, r.c.IsFirstAttempt); err != nil {
 			return nil, err
 		}
 	}
-	if o == nil || err != nil {
+	if edit == nil || err != nil {
 		return nil, err
 	}
 
-	if err := checkPrincipalNames(o); err != nil {
+	if err := checkPrincipalNames(edit); err != nil {
 		return nil, err
 	}
-	if err := n.checkLogSpace(o); err != nil {
+	if err := n.checkLogSpace(edit); err != nil {
 		return nil, err
 	}
 	// Ignore conflicts here: Apply reports them again, and mutateNamespace then retries.
-	if err := n.ns.Precheck(o); err != nil && !dfs.Is(err, dfs.Conflict) {
+	if err := n.ns.Precheck(edit); err != nil && !dfs.Is(err, dfs.Conflict) {
 		return nil, err
 	}
-	return o, nil
+	return edit, nil
 }
 
 // Propose writes an edit to the edit log, syncs and applies it. It ignores cancellation of ctx,
 // because a durable edit must reach the block manager even if the caller has gone.
-func (n *NameNode) Propose(ctx context.Context, o op.Op) (any, error) {
+func (n *NameNode) Propose(ctx context.Context, edit op.Op) (any, error) {
 	if n.cfg.InterceptEdit != nil {
-		return n.cfg.InterceptEdit(ctx, o, n.commitEdit)
+		return n.cfg.InterceptEdit(ctx, edit, n.commitEdit)
 	}
-	return n.commitEdit(ctx, o)
+	return n.commitEdit(ctx, edit)
 }
 
-func (n *NameNode) commitEdit(ctx context.Context, o op.Op) (any, error) {
+func (n *NameNode) commitEdit(ctx context.Context, edit op.Op) (any, error) {
 	if n.active.period.Load() == nil {
 		return nil, n.active.checkAcceptsMutations()
 	}
-	if err := n.checkFeatureLevel(o); err != nil {
+	if err := n.checkFeatureLevel(edit); err != nil {
 		return nil, err
 	}
 
 	buf := n.recordPool.Get().(*[]byte)
-	rec := op.Encode((*buf)[:0], o)
-	if err := checkEditSize(o, rec); err != nil {
+	rec := op.Encode((*buf)[:0], edit)
+	if err := checkEditSize(edit, rec); err != nil {
 		return nil, err
 	}
 
@@ -253,6 +265,10 @@ func (n *NameNode) CommitLatencies() (h journal.Histogram) {
 }
 
 // unexpectedResultError returns the error for a state machine result of the wrong type.
-func unexpectedResultError(op string) error {
-	return &dfs.Error{Op: op, Kind: dfs.IllegalState, Msg: "The result of " + op + " has an unexpected type"}
+func unexpectedResultError(opName string) error {
+	return &dfs.Error{
+		Op:   opName,
+		Kind: dfs.IllegalState,
+		Msg:  "The result of " + opName + " has an unexpected type",
+	}
 }

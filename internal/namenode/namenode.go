@@ -78,7 +78,8 @@ type NameNode struct {
 	stalls         *journal.StallWatcher  // bypasses stalled name directories
 	listedEntries  atomic.Int64           // total number of directory entries returned by listings
 	rollbackTarget atomic.Pointer[string] // restore point being rolled back to, or nil
-	discardedBlock atomic.Int64           // ID of the latest block that its writer has flushed and abandoned
+	// discardedBlock is the ID of the latest block that its writer has flushed and abandoned.
+	discardedBlock atomic.Int64
 	rollbackImage  *rollbackImageKeeper
 	uncommitted    uncommittedRetention
 

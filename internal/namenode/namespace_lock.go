@@ -72,15 +72,16 @@ func (l *namespaceLock) Unlock() {
 	l.recordHold(held)
 }
 
-func (l *namespaceLock) recordHold(d time.Duration) {
-	if d < minRecordedLockHold {
+func (l *namespaceLock) recordHold(held time.Duration) {
+	if held < minRecordedLockHold {
 		return
 	}
+
 	l.statsMu.Lock()
 	defer l.statsMu.Unlock()
 	l.startNewPeriodIfDue()
-	if d > l.longest[0].duration {
-		l.longest[0] = lockHold{duration: d, holder: describeLockHolder()}
+	if held > l.longest[0].duration {
+		l.longest[0] = lockHold{duration: held, holder: describeLockHolder()}
 	}
 }
 
@@ -89,10 +90,12 @@ func (l *namespaceLock) startNewPeriodIfDue() {
 	if age < lockHoldPeriod {
 		return
 	}
+
 	if age >= 2*lockHoldPeriod {
 		l.longest[0] = lockHold{}
 	}
-	l.longest, l.periodStart = [2]lockHold{1: l.longest[0]}, time.Now()
+	l.longest = [2]lockHold{1: l.longest[0]}
+	l.periodStart = time.Now()
 }
 
 // describeLockHolder returns the names of the functions that have called Unlock or RUnlock.
@@ -118,11 +121,13 @@ func (l *namespaceLock) forgetHolds() {
 // logLongestHold logs the longest hold of the current period once, if it is long.
 func (l *namespaceLock) logLongestHold(log *slog.Logger) {
 	l.statsMu.Lock()
-	h := l.longest[0]
+	hold := l.longest[0]
 	l.longest[0].isLogged = true
 	l.statsMu.Unlock()
-	if !h.isLogged && h.duration >= minLoggedLockHold {
-		log.Warn("the namespace lock was held for long", "held", h.duration.Round(time.Millisecond), "holder", h.holder)
+
+	if !hold.isLogged && hold.duration >= minLoggedLockHold {
+		log.Warn("the namespace lock was held for long",
+			"held", hold.duration.Round(time.Millisecond), "holder", hold.holder)
 	}
 }
 

@@ -9,30 +9,34 @@ import (
 )
 
 // checkOpenBlockLocked returns the health of a file's last block, if that is incomplete.
-func (m *leaseManager) checkOpenBlockLocked(file dfs.InodeID) (h protocol.OpenBlockHealth) {
+func (m *leaseManager) checkOpenBlockLocked(file dfs.InodeID) (result protocol.OpenBlockHealth) {
 	open, isOpen := m.ns.LookupOpenFile(file)
 	last, ok := m.ns.LastBlock(file)
 	if !isOpen || !ok || last.State == protocol.BlockCompleted {
-		return h
+		return result
 	}
-	b := m.describeLastBlockLocked(&open, last)
-	e := m.blocks.CollectRecoveryEvidence(b)
+
+	logged := m.describeLastBlockLocked(&open, last)
+	evidence := m.blocks.CollectRecoveryEvidence(logged)
 	if open.Holder == recoveryHolder && m.chooseRecoveryStepLocked(&open, last).wait {
-		h.Awaited = describeAwaitedMembers(e)
+		result.Awaited = describeAwaitedMembers(evidence)
 	}
+
 	if last.EC == nil && last.State == protocol.BlockUnderConstruction {
 		_, live := m.blocks.SafeModeCounts()
 		block := protocol.BlockHealth{Replicas: m.blocks.AppendReplicaHealth(nil, last.ID)}
-		h.Replicas, h.Expected = len(e.Replicas), min(b.Replication, int(live))
+		result.Replicas = len(evidence.Replicas)
+		result.Expected = min(logged.Replication, int(live))
 		if available := block.AvailableReplicas(); available < block.ReadableReplicas() {
 			// The evidence includes a member that is down until it is stale.
-			h.Replicas, h.IsUnavailable = min(h.Replicas, available), available == 0
+			result.Replicas = min(result.Replicas, available)
+			result.IsUnavailable = available == 0
 		} else if available == 0 {
 			// The replicas of dead DataNodes are no longer listed.
-			h.IsUnavailable = e.IsUnlocated()
+			result.IsUnavailable = evidence.IsUnlocated()
 		}
 	}
-	return h
+	return result
 }
 
 // openFileCounts counts the problems of open files.
@@ -47,25 +51,27 @@ type openFileSurvey struct {
 
 // surveyOpenFiles visits the next batch of open files, and publishes the counts after the last.
 func (n *NameNode) surveyOpenFiles() {
-	s := &n.active.openFiles
+	survey := &n.active.openFiles
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	files := n.ns.ListOpenFiles(s.after, healthStepInodes)
-	for _, f := range files {
-		h := n.leases.checkOpenBlockLocked(f.ID)
+
+	files := n.ns.ListOpenFiles(survey.after, healthStepInodes)
+	for _, file := range files {
+		block := n.leases.checkOpenBlockLocked(file.ID)
 		switch {
-		case h.Awaited != "":
-			s.partial.waiting++
-		case h.IsUnavailable:
-			s.partial.unavailable++
-		case h.IsUnderReplicated():
-			s.partial.underReplicated++
+		case block.Awaited != "":
+			survey.partial.waiting++
+		case block.IsUnavailable:
+			survey.partial.unavailable++
+		case block.IsUnderReplicated():
+			survey.partial.underReplicated++
 		}
-		s.after = f.ID
+		survey.after = file.ID
 	}
+
 	if len(files) < healthStepInodes {
-		s.result.Store(new(s.partial))
-		s.after, s.partial = 0, openFileCounts{}
+		survey.result.Store(new(survey.partial))
+		survey.after, survey.partial = 0, openFileCounts{}
 	}
 }
 
@@ -83,10 +89,12 @@ func (n *NameNode) addOpenFileProblems(list *health.Problems) {
 	if counts == nil {
 		return
 	}
+
 	list.AddCount(health.BlocksRecoveryWaiting, health.Critical, counts.waiting,
 		"file stays open, because its lease recovery is waiting for a DataNode",
 		"files stay open, because their lease recoveries are waiting for DataNodes",
-		"Start the DataNodes that fs fsck / names, with all their disks mounted. If they are lost, run fs debug forceRecoverLease.")
+		"Start the DataNodes that fs fsck / names, with all their disks mounted. "+
+			"If they are lost, run fs debug forceRecoverLease.")
 	list.AddCount(health.BlocksAtRisk, health.Critical, counts.unavailable,
 		"open file has its last block only on DataNodes or disks that are down",
 		"open files have their last blocks only on DataNodes or disks that are down",
