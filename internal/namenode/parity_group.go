@@ -44,20 +44,22 @@ func (n *NameNode) applyPlannedParityGroupChanges(ctx context.Context) {
 		n.nsMu.RLock()
 		plans := n.blocks.PlanParityGroupChanges(n.now(), plansPerRound)
 		n.nsMu.RUnlock()
+
 		var wg sync.WaitGroup
 		var done atomic.Int32
-		for _, p := range plans {
+		for _, plan := range plans {
 			wg.Go(func() {
-				ok, err := n.executeParityGroupPlan(ctx, p)
+				ok, err := n.executeParityGroupPlan(ctx, plan)
 				if ok {
 					done.Add(1)
 				}
 				if err != nil && !dfs.Is(err, dfs.Conflict) {
-					n.log.Warn("cannot log a parity group change", "parity", p.Replaces, "err", err)
+					n.log.Warn("cannot log a parity group change", "parity", plan.Replaces, "err", err)
 				}
 			})
 		}
 		wg.Wait()
+
 		select {
 		case <-n.active.becameStandbyChan():
 			return
@@ -73,38 +75,47 @@ func (n *NameNode) applyPlannedParityGroupChanges(ctx context.Context) {
 // executeParityGroupPlan starts a planned change of a parity group. To dissolve the group, it
 // writes an edit. Otherwise it allocates a parity block and has a DataNode compute it. It returns
 // false if the plan is outdated.
-func (n *NameNode) executeParityGroupPlan(ctx context.Context, p raidgroup.Plan) (bool, error) {
+func (n *NameNode) executeParityGroupPlan(ctx context.Context, plan raidgroup.Plan) (bool, error) {
 	head := op.Head{Time: n.NowMillis()}
-	if p.Dissolve {
-		_, err := n.proposeParityGroupOp(ctx, &op.ParityGroup{Head: head, Action: op.GroupDissolve, Parity: dfs.Block{ID: p.Replaces}})
+	if plan.Dissolve {
+		_, err := n.proposeParityGroupOp(ctx, &op.ParityGroup{
+			Head:   head,
+			Action: op.GroupDissolve,
+			Parity: dfs.Block{ID: plan.Replaces},
+		})
 		if err == nil {
-			n.log.Debug("parity group dissolved", "parity", p.Replaces)
+			n.log.Debug("parity group dissolved", "parity", plan.Replaces)
 		}
 		return err == nil, err
 	}
-	c, err := n.proposeParityGroupOp(ctx, &op.ParityGroup{Head: head, Action: op.GroupAllocate})
+
+	change, err := n.proposeParityGroupOp(ctx, &op.ParityGroup{Head: head, Action: op.GroupAllocate})
 	if err != nil {
 		return false, err
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	ok := n.blocks.ScheduleParityEncode(n.now(), p, c.Parity)
+	ok := n.blocks.ScheduleParityEncode(n.now(), plan, change.Parity)
 	if !ok {
-		n.log.Debug("a planned parity group is no longer valid", "parity", c.Parity.String(), "replaces", p.Replaces)
+		n.log.Debug("a planned parity group is no longer valid",
+			"parity", change.Parity.String(), "replaces", plan.Replaces)
 	}
 	return ok, nil
 }
 
-func (n *NameNode) proposeParityGroupOp(ctx context.Context, o *op.ParityGroup) (*protocol.GroupChange, error) {
+func (n *NameNode) proposeParityGroupOp(
+	ctx context.Context, o *op.ParityGroup,
+) (*protocol.GroupChange, error) {
 	result, err := n.Propose(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	c, ok := result.(*protocol.GroupChange)
+	change, ok := result.(*protocol.GroupChange)
 	if !ok {
 		return nil, unexpectedResultError("parityGroup")
 	}
-	return c, nil
+	return change, nil
 }
 
 // ReportParityResult processes a DataNode's result of encoding or reconstructing a block, and
@@ -114,10 +125,13 @@ func (n *NameNode) ReportParityResult(ctx context.Context, req *protocol.Reconst
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return err
 	}
+
 	if req.Err != "" {
-		n.log.Warn("parity encoding or reconstruction failed", "block", req.Block.String(), "datanode", req.UUID, "err", req.Err)
+		n.log.Warn("parity encoding or reconstruction failed",
+			"block", req.Block.String(), "datanode", req.UUID, "err", req.Err)
 	}
 	defer n.wakeParityEncoder() // the DataNode is now free to encode another parity group
+
 	now := n.now()
 	n.nsMu.RLock()
 	formed, err := n.blocks.ProcessEncodeResult(now, req)
@@ -128,39 +142,59 @@ func (n *NameNode) ReportParityResult(ctx context.Context, req *protocol.Reconst
 	if formed == nil {
 		return nil
 	}
-	g := &formed.Group
+
+	group := &formed.Group
 	if n.safeMode.IsOn() {
 		err = dfs.Errorf(dfs.SafeMode, "safe mode is on")
 	} else {
-		_, err = n.proposeParityGroupOp(ctx, &op.ParityGroup{Head: op.Head{Time: n.NowMillis()}, Action: op.GroupCommit,
-			Parity: g.Parity, CRC: g.CRC, Data: uint8(g.Data), Replaces: formed.Replaces, Members: g.Members, Digest: g.Digest})
+		_, err = n.proposeParityGroupOp(ctx, &op.ParityGroup{
+			Head:     op.Head{Time: n.NowMillis()},
+			Action:   op.GroupCommit,
+			Parity:   group.Parity,
+			CRC:      group.CRC,
+			Data:     uint8(group.Data),
+			Replaces: formed.Replaces,
+			Members:  group.Members,
+			Digest:   group.Digest,
+		})
 		if err == nil {
-			n.log.Debug("parity group logged", "parity", g.Parity.String(), "data_blocks", len(g.Members), "of", g.Data, "replaces", formed.Replaces)
+			n.log.Debug("parity group logged", "parity", group.Parity.String(),
+				"data_blocks", len(group.Members), "of", group.Data, "replaces", formed.Replaces)
 			return nil
 		}
 	}
+
+	// The commit was refused or has failed.
 	n.nsMu.RLock()
-	n.blocks.AbortParityEncode(n.now(), g.Parity.ID)
+	n.blocks.AbortParityEncode(n.now(), group.Parity.ID)
 	n.nsMu.RUnlock()
 	if dfs.Is(err, dfs.Conflict) || dfs.Is(err, dfs.SafeMode) {
-		n.log.Debug("a parity group changed while its parity was being encoded", "parity", g.Parity.String(), "err", err)
+		n.log.Debug("a parity group changed while its parity was being encoded",
+			"parity", group.Parity.String(), "err", err)
 		return nil
 	}
-	n.log.Error("cannot log a parity group", "parity", g.Parity.String(), "datanode", req.UUID, "err", err)
+	n.log.Error("cannot log a parity group",
+		"parity", group.Parity.String(), "datanode", req.UUID, "err", err)
 	return err
 }
 
 // ReconstructionSources returns the blocks from which a DataNode can reconstruct a block of a
 // parity group.
-func (n *NameNode) ReconstructionSources(ctx context.Context, req *control.SourcesRequest) (*control.SourcesReply, error) {
+func (n *NameNode) ReconstructionSources(
+	ctx context.Context, req *control.SourcesRequest,
+) (*control.SourcesReply, error) {
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return nil, err
 	}
+
 	reply, err := n.findReconstructionSources(req)
 	if err != nil && !n.IsUpToDate(ctx) {
 		// A standby might not know the parity group yet. Return a Standby error, so that the
 		// DataNode asks another NameNode.
-		return nil, &dfs.Error{Kind: dfs.Standby, Msg: "this NameNode is not active, and cannot look up the parity group of " + req.Block.String()}
+		return nil, &dfs.Error{
+			Kind: dfs.Standby,
+			Msg:  "this NameNode is not active, and cannot look up the parity group of " + req.Block.String(),
+		}
 	}
 	return reply, err
 }
@@ -168,15 +202,17 @@ func (n *NameNode) ReconstructionSources(ctx context.Context, req *control.Sourc
 func (n *NameNode) findReconstructionSources(req *control.SourcesRequest) (*control.SourcesReply, error) {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	b, ok := n.ns.Block(req.Block.ID)
-	if !ok || b.Group == 0 || (req.Block.GenStamp != 0 && req.Block.GenStamp != b.GenStamp) {
+	block, ok := n.ns.Block(req.Block.ID)
+	if !ok || block.Group == 0 || (req.Block.GenStamp != 0 && req.Block.GenStamp != block.GenStamp) {
 		return nil, dfs.Errorf(dfs.ReplicaNotFound, "%s is in no parity group", req.Block)
 	}
-	list, sum, ok := n.blocks.ReconstructionSources(b.ID)
+
+	sources, sum, ok := n.blocks.ReconstructionSources(block.ID)
 	if !ok {
-		return nil, dfs.Errorf(dfs.ReplicaNotFound, "%s cannot be reconstructed now: other blocks of its parity group are missing too", req.Block)
+		return nil, dfs.Errorf(dfs.ReplicaNotFound,
+			"%s cannot be reconstructed now: other blocks of its parity group are missing too", req.Block)
 	}
-	return &control.SourcesReply{Block: b.Block, Sum: sum, Sources: list}, nil
+	return &control.SourcesReply{Block: block.Block, Sum: sum, Sources: sources}, nil
 }
 
 // replicationForNewBlock returns the pipeline length for a new block: the file's replication
@@ -193,7 +229,8 @@ func replicationForNewBlock(policy uint8, replication uint16) int {
 // until the block returns, and could not even be truncated to the start of that block.
 func (n *NameNode) rejectTruncateOfLostGroupMemberLocked(file dfs.InodeID, length int64) error {
 	for _, b := range n.ns.Blocks(nil, file, length, 1) {
-		if b.Offset < length && length < b.Offset+b.Length && b.Group != 0 && !n.blocks.CanCopyOrReconstruct(b.ID) {
+		isCut := b.Offset < length && length < b.Offset+b.Length
+		if isCut && b.Group != 0 && !n.blocks.CanCopyOrReconstruct(b.ID) {
 			return dfs.Errorf(dfs.Retriable, "Cannot truncate inside %s, which is missing. "+
 				"Try again once its DataNodes are back, or truncate to %d bytes to drop it.", b.Block, b.Offset)
 		}
@@ -206,9 +243,11 @@ func (n *NameNode) rejectTruncateOfLostGroupMemberLocked(file dfs.InodeID, lengt
 func (n *NameNode) ParityGroups() []protocol.ParityGroup {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
+
 	var all []protocol.ParityGroup
 	n.ns.ForEachParityGroup(func(g protocol.ParityGroup) bool {
-		g.Members = append([]protocol.ParityMember(nil), g.Members...) // copy the slice, which is valid only during the callback
+		// Copy the slice, which is valid only during the callback.
+		g.Members = append([]protocol.ParityMember(nil), g.Members...)
 		all = append(all, g)
 		return true
 	})

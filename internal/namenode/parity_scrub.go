@@ -41,43 +41,51 @@ const (
 // scheduleDueParityScrubs schedules the verification of the parity groups and block groups that are
 // due. Only the background goroutine may call it.
 func (n *NameNode) scheduleDueParityScrubs(now time.Time) {
-	s, period := &n.active.scrub, n.cfg.Files.Parity.ScrubPeriod
+	scrubber, period := &n.active.scrub, n.cfg.Files.Parity.ScrubPeriod
 	if period < 0 || n.safeMode.IsOn() || n.safeMode.DelaysRepairs() {
 		return // scrubs that become due in safe mode are deferred
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	groups := float64(n.ns.Counts().Groups)
-	first := s.lastStep.IsZero()
-	share := max(0, float64(now.Sub(s.lastStep))/float64(period))
-	s.lastStep = now
-	if first {
+
+	// share is the fraction of a scrub round that has become due since the last step.
+	isFirstStep := scrubber.lastStep.IsZero()
+	share := max(0, float64(now.Sub(scrubber.lastStep))/float64(period))
+	scrubber.lastStep = now
+	if isFirstStep {
 		position := math.Mod(float64(now.UnixNano()%int64(period))/float64(period)+1-scrubOverlap, 1)
-		s.cursor = 0
-		s.backlog = 0
-		s.skip = int(position * groups)
-		s.stripes.Seek(n.blocks, position)
+		scrubber.cursor = 0
+		scrubber.backlog = 0
+		scrubber.skip = int(position * groups)
+		scrubber.stripes.Seek(n.blocks, position)
 		share = scrubOverlap
 	}
-	s.scheduled.Add(int64(s.stripes.ScheduleScrubs(n.blocks, now, share, maxScrubs)))
-	s.backlog = min(s.backlog+groups*share, groups)
+
+	scrubber.scheduled.Add(int64(scrubber.stripes.ScheduleScrubs(n.blocks, now, share, maxScrubs)))
+	scrubber.backlog = min(scrubber.backlog+groups*share, groups)
 	n.warnIfScrubIsBehind(now, groups)
-	if s.skip > 0 {
-		page, next := n.ns.AppendParityGroupPage(nil, s.cursor, min(s.skip, maxScrubSkip))
-		s.skip -= len(page)
-		s.cursor = next
+
+	// Finish seeking to the resumed position before any parity group is scheduled.
+	if scrubber.skip > 0 {
+		page, next := n.ns.AppendParityGroupPage(nil, scrubber.cursor, min(scrubber.skip, maxScrubSkip))
+		scrubber.skip -= len(page)
+		scrubber.cursor = next
 		if next == 0 {
-			s.skip = 0
+			scrubber.skip = 0
 		}
 		return
 	}
-	for budget := maxScrubs; budget > 0 && s.backlog >= 1; budget-- {
-		page, next := n.ns.AppendParityGroupPage(nil, s.cursor, 1) // the page is empty if the parity group was dissolved
-		s.cursor = next
-		for _, g := range page {
-			s.backlog--
-			if n.blocks.ScheduleScrub(now, g.Parity.ID) {
-				s.scheduled.Add(1)
+
+	for budget := maxScrubs; budget > 0 && scrubber.backlog >= 1; budget-- {
+		// The page is empty if the parity group was dissolved.
+		page, next := n.ns.AppendParityGroupPage(nil, scrubber.cursor, 1)
+		scrubber.cursor = next
+		for _, group := range page {
+			scrubber.backlog--
+			if n.blocks.ScheduleScrub(now, group.Parity.ID) {
+				scrubber.scheduled.Add(1)
 			}
 		}
 	}
@@ -85,11 +93,13 @@ func (n *NameNode) scheduleDueParityScrubs(now time.Time) {
 
 // warnIfScrubIsBehind warns once a day if not all groups can be scrubbed within the period.
 func (n *NameNode) warnIfScrubIsBehind(now time.Time, parityGroups float64) {
-	s := &n.active.scrub
-	behind := s.backlog > max(maxScrubs, maxOverdueScrubFraction*parityGroups) || s.stripes.IsBehind(n.blocks, maxOverdueScrubFraction, maxScrubs)
-	if behind && now.Sub(s.lastWarning) >= 24*time.Hour {
-		s.lastWarning = now
-		n.log.Warn("the scrub of parity groups and block groups is behind: it can't verify every group within redoubt.raid.scrub.period",
+	scrubber := &n.active.scrub
+	behind := scrubber.backlog > max(maxScrubs, maxOverdueScrubFraction*parityGroups) ||
+		scrubber.stripes.IsBehind(n.blocks, maxOverdueScrubFraction, maxScrubs)
+	if behind && now.Sub(scrubber.lastWarning) >= 24*time.Hour {
+		scrubber.lastWarning = now
+		n.log.Warn("the scrub of parity groups and block groups is behind: "+
+			"it can't verify every group within redoubt.raid.scrub.period",
 			"period", n.cfg.Files.Parity.ScrubPeriod)
 	}
 }

@@ -12,7 +12,9 @@ import (
 
 // explainPlacementFailure says why too few DataNodes can take a block, as a phrase, and what to do
 // about it, in sentences. The error of a failed write and fs status both show them.
-func explainPlacementFailure(r *blockmanager.PlaceRequest, o blockmanager.PlacementObstacles) (reason, remedy string) {
+func explainPlacementFailure(
+	req *blockmanager.PlaceRequest, obstacles blockmanager.PlacementObstacles,
+) (reason, remedy string) {
 	var reasons, remedies []string
 	add := func(count int, singular, plural, what, remedy string) {
 		switch count {
@@ -25,35 +27,45 @@ func explainPlacementFailure(r *blockmanager.PlaceRequest, o blockmanager.Placem
 		}
 		remedies = append(remedies, remedy)
 	}
-	add(o.Dead+o.Down, "has", "have", "stopped sending heartbeats", "Start or reconnect the DataNodes that are down.")
-	add(o.Excluded, "was", "were", "excluded by the client",
+
+	add(obstacles.Dead+obstacles.Down, "has", "have", "stopped sending heartbeats",
+		"Start or reconnect the DataNodes that are down.")
+	add(obstacles.Excluded, "was", "were", "excluded by the client",
 		"Read the DataNodes' logs: a disk may be full or faulty, or the client can't reach them.")
-	add(o.OutOfService, "is", "are", "out of service for decommissioning or maintenance",
+	add(obstacles.OutOfService, "is", "are", "out of service for decommissioning or maintenance",
 		"Add a DataNode, or put one back into service in the host files and run fs dfsadmin -refreshNodes.")
-	add(o.Stalled, "has", "have", "only stalled volumes", "Wait until their disks respond, or check them.")
-	add(o.NoVolume, "has", "have", "no working volume", "Check the disks of the DataNodes.")
-	add(o.WrongType, "has", "have", "no volume of a storage type that the policy "+planner.StoragePolicy(r.Policy).Name+" allows",
+	add(obstacles.Stalled, "has", "have", "only stalled volumes",
+		"Wait until their disks respond, or check them.")
+	add(obstacles.NoVolume, "has", "have", "no working volume", "Check the disks of the DataNodes.")
+	add(obstacles.WrongType, "has", "have",
+		"no volume of a storage type that the policy "+planner.StoragePolicy(req.Policy).Name+" allows",
 		"Add such volumes, or choose another policy with fs storagepolicies -setStoragePolicy.")
-	add(o.Full, "has", "have", fmt.Sprintf("no volume with enough free space for a block (%.4g MB)", float64(o.Needed)/(1<<20)),
-		"Every block that is being written reserves its full size. Lower dfs.blocksize, add disks, or free some space.")
+	add(obstacles.Full, "has", "have",
+		fmt.Sprintf("no volume with enough free space for a block (%.4g MB)", float64(obstacles.Needed)/(1<<20)),
+		"Every block that is being written reserves its full size. "+
+			"Lower dfs.blocksize, add disks, or free some space.")
+
 	if len(reasons) == 0 {
 		remedy = "Start or add DataNodes, or lower dfs.namenode.replication.min."
-		if r.Striped {
+		if req.Striped {
 			remedy = "Start or add DataNodes, or choose another erasure coding policy."
 		}
-		return fmt.Sprintf("a block needs %d DataNodes, and the cluster has %d", r.MinCount, o.Usable), remedy
+		reason = fmt.Sprintf("a block needs %d DataNodes, and the cluster has %d",
+			req.MinCount, obstacles.Usable)
+		return reason, remedy
 	}
 	return strings.Join(reasons, ", and "), strings.Join(remedies, " ")
 }
 
 // describePlacementFailure returns the sentences that follow Hadoop's message in the error of a
 // write that has found too few DataNodes.
-func (n *NameNode) describePlacementFailure(r *blockmanager.PlaceRequest) string {
-	o := n.blocks.FindPlacementObstacles(r)
-	if o == (blockmanager.PlacementObstacles{Needed: o.Needed}) {
+func (n *NameNode) describePlacementFailure(req *blockmanager.PlaceRequest) string {
+	obstacles := n.blocks.FindPlacementObstacles(req)
+	if obstacles == (blockmanager.PlacementObstacles{Needed: obstacles.Needed}) {
 		return "No DataNode has registered. Start the DataNodes, or read their logs."
 	}
-	reason, remedy := explainPlacementFailure(r, o)
+
+	reason, remedy := explainPlacementFailure(req, obstacles)
 	return health.Problem{Summary: reason}.Headline() + ". " + remedy
 }
 
@@ -61,17 +73,21 @@ func (n *NameNode) describePlacementFailure(r *blockmanager.PlaceRequest) string
 // with the default settings.
 func (n *NameNode) addPlacementProblem(list *health.Problems) {
 	defaults := &n.cfg.Files.Defaults
-	r := &blockmanager.PlaceRequest{Size: defaults.BlockSize, MinCount: int(n.cfg.Files.MinReplication)}
+	req := &blockmanager.PlaceRequest{Size: defaults.BlockSize, MinCount: int(n.cfg.Files.MinReplication)}
+
 	n.nsMu.RLock()
-	r.Policy = n.ns.EffectiveStoragePolicy(dfs.RootInodeID)
+	req.Policy = n.ns.EffectiveStoragePolicy(dfs.RootInodeID)
 	ec := n.ns.ECPolicies().ByName(n.ns.EffectiveECPolicyName(dfs.RootInodeID))
 	n.nsMu.RUnlock()
-	r.Count = replicationForNewBlock(r.Policy, defaults.Replication)
+	req.Count = replicationForNewBlock(req.Policy, defaults.Replication)
 	if ec != nil {
-		r.Count, r.MinCount, r.Striped = ec.TotalUnits(), ec.Data, true
+		req.Count = ec.TotalUnits()
+		req.MinCount = ec.Data
+		req.Striped = true
 	}
-	if o := n.blocks.FindPlacementObstacles(r); o.Usable < max(1, r.MinCount) {
-		reason, remedy := explainPlacementFailure(r, o)
+
+	if obstacles := n.blocks.FindPlacementObstacles(req); obstacles.Usable < max(1, req.MinCount) {
+		reason, remedy := explainPlacementFailure(req, obstacles)
 		list.Add(health.DataNodeNoTarget, health.Critical, "no new block can be stored: "+reason, remedy)
 	}
 }

@@ -11,25 +11,27 @@ import (
 
 // checkProtectedDirsLocked returns an error if deleting or renaming the resolved path would remove
 // a non-empty protected directory.
-func (r *request) checkProtectedDirsLocked(w *namespace.ResolvedPath) error {
-	protected, below := *r.n.protectedDirs.Load(), r.n.cfg.Files.Guards.ProtectBelow
-	if ino := w.Last(); len(protected) == 0 || ino == nil || !ino.IsDir() || ino.Children == 0 {
+func (r *request) checkProtectedDirsLocked(walk *namespace.ResolvedPath) error {
+	protected, protectsBelow := *r.n.protectedDirs.Load(), r.n.cfg.Files.Guards.ProtectBelow
+	if ino := walk.Last(); len(protected) == 0 || ino == nil || !ino.IsDir() || ino.Children == 0 {
 		return nil
 	}
-	path := dfs.JoinPath(w.Names...)
+
+	path := dfs.JoinPath(walk.Names...)
 	refuse := func(what, which string) error {
 		return &dfs.Error{Kind: dfs.Permission, Path: path, Msg: "Cannot delete/rename " + what + " " + which}
 	}
+
 	if slices.Contains(protected, path) {
 		return refuse("non-empty protected directory", path)
 	}
-	for _, p := range protected {
-		if strings.HasPrefix(p, strings.TrimSuffix(path, "/")+"/") && r.isNonEmptyDirLocked(p) {
-			return refuse("non-empty protected subdirectory", p)
+	for _, dir := range protected {
+		if strings.HasPrefix(dir, strings.TrimSuffix(path, "/")+"/") && r.isNonEmptyDirLocked(dir) {
+			return refuse("non-empty protected subdirectory", dir)
 		}
 	}
-	for i := len(w.Names) - 1; below && i > 0; i-- {
-		if above := dfs.JoinPath(w.Names[:i]...); slices.Contains(protected, above) {
+	for i := len(walk.Names) - 1; protectsBelow && i > 0; i-- {
+		if above := dfs.JoinPath(walk.Names[:i]...); slices.Contains(protected, above) {
 			return refuse("subdirectory under protected subdirectory", above)
 		}
 	}
@@ -42,22 +44,26 @@ func (r *request) isNonEmptyDirLocked(path string) bool {
 	if err != nil {
 		return false
 	}
-	var w namespace.ResolvedPath
-	if r.n.ns.ResolvePath(&w, names) != nil {
+
+	var walk namespace.ResolvedPath
+	if r.n.ns.ResolvePath(&walk, names) != nil {
 		return false
 	}
-	d := w.Last()
-	return d != nil && d.IsDir() && d.Children > 0
+	last := walk.Last()
+	return last != nil && last.IsDir() && last.Children > 0
 }
 
 // checkStoragePolicyAccess returns an error if storage policies are disabled, or are restricted to
 // superusers and the caller is not one.
 func (n *NameNode) checkStoragePolicyAccess(c *protocol.Caller, rpcName, action string) error {
-	g := &n.cfg.Files.Guards
-	if g.PoliciesOff {
-		return &dfs.Error{Kind: dfs.Other, Msg: "Failed to " + action + " since dfs.storage.policy.enabled is set to false."}
+	guards := &n.cfg.Files.Guards
+	if guards.PoliciesOff {
+		return &dfs.Error{
+			Kind: dfs.Other,
+			Msg:  "Failed to " + action + " since dfs.storage.policy.enabled is set to false.",
+		}
 	}
-	if g.PoliciesBySuperuser {
+	if guards.PoliciesBySuperuser {
 		return n.CheckSuperuser(c, rpcName)
 	}
 	return nil

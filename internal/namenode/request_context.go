@@ -74,6 +74,7 @@ func (n *NameNode) beginRequest(c *protocol.Caller) (*request, error) {
 	r.resultPerms = audit.Rights{}
 	r.cached = false
 	r.deletable = deletableSubtree{}
+
 	if err := n.resolveUser(c.User, r.now, &r.who); err != nil {
 		n.endRequest(r)
 		return nil, err
@@ -87,10 +88,12 @@ func (n *NameNode) endRequest(r *request) {
 	for _, e := range r.auditEntries {
 		n.audit.Add(r.now, r.c, e)
 	}
+
 	if r.longPath != nil {
 		r.longPath.Release()
 		r.longPath = nil
 	}
+
 	clear(r.auditEntries)
 	r.c, r.auditEntries = nil, r.auditEntries[:0]
 	r.cachedResult = nil
@@ -108,11 +111,13 @@ func (n *NameNode) resolveUser(user string, now time.Time, checker *permission.C
 	if err := checkNameLength("user", user); err != nil {
 		return err
 	}
+
 	groups, err := n.groups.Lookup(user, now)
 	if err != nil {
 		n.log.Warn("group lookup failed; denying any access that could depend on the user's groups",
 			"user", user, "err", err)
 	}
+
 	*checker = permission.Checker{User: user, Groups: groups, GroupsIncomplete: err != nil, Tree: n.ns}
 	checker.IsSuperuser = n.cfg.Attrs.NoPermissions || n.isSuperuser(checker)
 	return nil
@@ -122,75 +127,83 @@ func (n *NameNode) isSuperuser(checker *permission.Checker) bool {
 	return checker.User == n.cfg.Superuser || slices.Contains(checker.Groups, n.cfg.Supergroup)
 }
 
-// requireSuperuser returns an error unless the caller is a superuser. op is HDFS's name for the
+// requireSuperuser returns an error unless the caller is a superuser. opName is HDFS's name for the
 // operation, used in the message.
-func (r *request) requireSuperuser(op string) error {
+func (r *request) requireSuperuser(opName string) error {
 	if r.who.IsSuperuser {
 		return nil
 	}
-	return &dfs.Error{Kind: dfs.Permission,
-		Msg: "Access denied for user " + r.who.User + ". Superuser privilege is required for operation " + op}
+	return &dfs.Error{
+		Kind: dfs.Permission,
+		Msg: "Access denied for user " + r.who.User +
+			". Superuser privilege is required for operation " + opName,
+	}
 }
 
 func (r *request) startTimeMillis() int64 { return r.n.wallTime(r.now).UnixMilli() }
 
-// resolvePathLocked resolves path into w. It expands /.reserved paths, and paths below
+// resolvePathLocked resolves path into walk. It expands /.reserved paths, and paths below
 // /.points/@TIME, which refer to a past state of the namespace.
-func (r *request) resolvePathLocked(w *namespace.ResolvedPath, path string) error {
+func (r *request) resolvePathLocked(walk *namespace.ResolvedPath, path string) error {
 	names, err := dfs.AppendPathComponents(r.names[:0], path)
 	if err != nil {
 		return err
 	}
 	r.names = names
+
 	if len(names) > 1 && names[0] == reservedName {
 		if names, err = r.expandReservedPathLocked(names, path); err != nil {
 			return err
 		}
 	}
 	if len(names) > 1 && names[0] == pointsName && names[1][0] == '@' {
-		if names[1], err = r.n.restorePoints.resolveRestorePointNameLocked(names[1], r.now, r.mutating); err != nil {
+		names[1], err = r.n.restorePoints.resolveRestorePointNameLocked(names[1], r.now, r.mutating)
+		if err != nil {
 			return err
 		}
 	}
-	return r.resolvePathComponentsLocked(w, names)
+
+	return r.resolvePathComponentsLocked(walk, names)
 }
 
-// resolvePathComponentsLocked resolves names into w. For a mutation it rejects paths inside a
+// resolvePathComponentsLocked resolves names into walk. For a mutation it rejects paths inside a
 // snapshot.
-func (r *request) resolvePathComponentsLocked(w *namespace.ResolvedPath, names []string) error {
+func (r *request) resolvePathComponentsLocked(walk *namespace.ResolvedPath, names []string) error {
 	if len(names) > dfs.MaxPathDepth {
 		if err := r.admitLongPath(); err != nil {
 			return err
 		}
 	}
-	err := r.n.ns.ResolvePath(w, names)
-	if err == nil && r.mutating && w.IsInSnapshot() {
+
+	err := r.n.ns.ResolvePath(walk, names)
+	if err == nil && r.mutating && walk.IsInSnapshot() {
 		return errReadOnlySnapshot
 	}
 	return err
 }
 
 // resolveAndCheckAccessLocked resolves path into r.walk and checks the caller's access to it.
-func (r *request) resolveAndCheckAccessLocked(path string, p permission.RequiredAccess) error {
+func (r *request) resolveAndCheckAccessLocked(path string, access permission.RequiredAccess) error {
 	if err := r.resolvePathLocked(&r.walk, path); err != nil {
-		return r.checkTraverseLocked(&r.walk, err, p.Create)
+		return r.checkTraverseLocked(&r.walk, err, access.Create)
 	}
-	return r.who.CheckPermission(&r.walk, p)
+	return r.who.CheckPermission(&r.walk, access)
 }
 
-// checkTraverseLocked returns the error of resolving w, unless the path was resolved and the caller
-// cannot traverse it. As in HDFS, that takes precedence over the rejection of a snapshot's path.
-func (r *request) checkTraverseLocked(w *namespace.ResolvedPath, resolveErr error, forCreate bool) error {
+// checkTraverseLocked returns the error of resolving walk, unless the path was resolved and the
+// caller cannot traverse it. As in HDFS, that takes precedence over the rejection of a snapshot's
+// path.
+func (r *request) checkTraverseLocked(walk *namespace.ResolvedPath, resolveErr error, forCreate bool) error {
 	if resolveErr != nil && resolveErr != errReadOnlySnapshot {
 		return resolveErr
 	}
-	return cmp.Or(r.who.CheckTraverse(w, forCreate), resolveErr)
+	return cmp.Or(r.who.CheckTraverse(walk, forCreate), resolveErr)
 }
 
 // pathPermissionsHash returns a hash of the permissions on a path's first numInodes inodes. An edit
 // carries the hash, so that Apply can detect a concurrent permission change.
-func (r *request) pathPermissionsHash(w *namespace.ResolvedPath, numInodes int) uint64 {
-	return r.n.ns.PathPermissionHash(&w.Inodes[numInodes-1])
+func (r *request) pathPermissionsHash(walk *namespace.ResolvedPath, numInodes int) uint64 {
+	return r.n.ns.PathPermissionHash(&walk.Inodes[numInodes-1])
 }
 
 // newIdempotentOpHeader returns the header for an op that is safe to repeat.
@@ -204,8 +217,9 @@ func (r *request) newAtMostOnceOpHeader(permHash uint64) op.Head {
 }
 
 // newAttributeOpHeaderLocked returns the header for an op that overwrites attributes. Such an op is
-// safe to repeat at once, but a delayed attempt that arrives after its retry could undo the client's
-// next call. A retry is therefore stored in the retry cache, unless that would refuse it.
+// safe to repeat immediately, but a delayed attempt that arrives after its retry could undo the
+// client's next call. A retry is therefore stored in the retry cache, unless the cache would refuse
+// it.
 func (r *request) newAttributeOpHeaderLocked() op.Head {
 	permHash := r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))
 	if r.c.IsRetry && r.n.ns.CheckCallNotEvicted(r.retryID, false) == nil {
@@ -227,20 +241,20 @@ func fileNotFoundError(path string) error {
 }
 
 // requireFileInode returns a resolved path's file, or NotFound if it is missing or a directory.
-func requireFileInode(w *namespace.ResolvedPath, path string) (*namespace.Inode, error) {
-	f := w.Last()
-	if f == nil {
+func requireFileInode(walk *namespace.ResolvedPath, path string) (*namespace.Inode, error) {
+	file := walk.Last()
+	if file == nil {
 		return nil, fileNotFoundError(path)
 	}
-	if !f.IsFile() {
+	if !file.IsFile() {
 		return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path is not a file: " + path}
 	}
-	return f, nil
+	return file, nil
 }
 
 // addAuditEntry queues an operation's audit log entry, which endRequest writes, and counts it in
-// the top-users statistics. If st is not nil, it supplies the entry's owner, group and mode.
-func (r *request) addAuditEntry(err error, cmd, src, dst string, st *dfs.FileStatus) {
+// the top-users statistics. If status is not nil, it supplies the entry's owner, group and mode.
+func (r *request) addAuditEntry(err error, cmd, src, dst string, status *dfs.FileStatus) {
 	r.n.top.RecordOperation(r.now, cmd, r.who.User)
 	if r.n.audit == nil || r.cached {
 		return
@@ -249,11 +263,12 @@ func (r *request) addAuditEntry(err error, cmd, src, dst string, st *dfs.FileSta
 	if err != nil && !dfs.Is(err, dfs.Permission) {
 		return
 	}
-	e := audit.Entry{Allowed: err == nil, Cmd: cmd, Src: src, Dst: dst}
-	if st != nil {
-		e.Perm = audit.Rights{Owner: st.Owner, Group: st.Group, Mode: st.Mode}
+
+	entry := audit.Entry{Allowed: err == nil, Cmd: cmd, Src: src, Dst: dst}
+	if status != nil {
+		entry.Perm = audit.Rights{Owner: status.Owner, Group: status.Group, Mode: status.Mode}
 	}
-	r.auditEntries = append(r.auditEntries, e)
+	r.auditEntries = append(r.auditEntries, entry)
 }
 
 // expandReservedPathLocked maps the components of a /.reserved path to those of the real path.
@@ -269,18 +284,24 @@ func (r *request) expandReservedPathLocked(names []string, path string) ([]strin
 		if err != nil {
 			return nil, fileNotFoundError("Invalid inode path: " + path)
 		}
+
 		if err := r.admitPathOfInodeLocked(dfs.InodeID(id)); err != nil {
 			return nil, err
 		}
-		own, ok := r.n.ns.Path(dfs.InodeID(id))
+
+		inodePath, ok := r.n.ns.Path(dfs.InodeID(id))
 		if !ok {
-			return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "File for given inode path does not exist: " + path}
+			return nil, &dfs.Error{
+				Kind: dfs.NotFound,
+				Path: path,
+				Msg:  "File for given inode path does not exist: " + path,
+			}
 		}
-		above, err := dfs.PathComponents(own)
+		inodeNames, err := dfs.PathComponents(inodePath)
 		if err != nil {
 			return nil, err
 		}
-		return slices.Concat(above, names[3:]), nil
+		return slices.Concat(inodeNames, names[3:]), nil
 	}
 	return names, nil
 }
@@ -295,7 +316,7 @@ const pointsName = ".points"
 
 // LogAuditEntry writes an audit log entry for the caller.
 func (n *NameNode) LogAuditEntry(c *protocol.Caller, cmd, src string, err error) {
-	if r, failed := n.beginRequest(c); failed == nil {
+	if r, beginErr := n.beginRequest(c); beginErr == nil {
 		r.addAuditEntry(err, cmd, src, "", nil)
 		n.endRequest(r)
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 // Package msgsize bounds a request as a whole. These limits are for what a request leaves behind,
-// and for what a response repeats. Paths, extended attributes and tokens have their own. None is
-// checked on replay.
+// and for what a response repeats. Paths, extended attributes and tokens have their own limits. No
+// limit is checked on replay.
 const (
 	// maxEditSize limits an encoded edit, so that no request can delay the others for long.
 	maxEditSize = 1 << 20
@@ -43,12 +43,14 @@ func checkRepeatedPath(path string, count int) error {
 	if int64(len(path))*int64(count) <= maxRepeatedBytes {
 		return nil
 	}
-	return dfs.Errorf(dfs.IllegalArgument, "The response would repeat a path of %d bytes %d times, but the limit is %d bytes. Use a shorter path.",
+	return dfs.Errorf(dfs.IllegalArgument,
+		"The response would repeat a path of %d bytes %d times, but the limit is %d bytes. Use a shorter path.",
 		len(path), count, maxRepeatedBytes)
 }
 
-// maxLongPathCallsPerUser limits a user's calls in progress on paths that only renames can build. Such
-// a path may take megabytes, and milliseconds under the namespace lock, even if an inode ID names it.
+// maxLongPathCallsPerUser limits a user's calls in progress on paths that only renames can build.
+// Such a path may take megabytes, and milliseconds under the namespace lock, even if an inode ID
+// names it.
 const maxLongPathCallsPerUser = 8
 
 // admitLongPath counts the request against maxLongPathCallsPerUser until it ends. It fails rather
@@ -57,13 +59,16 @@ func (r *request) admitLongPath() error {
 	if r.longPath != nil {
 		return nil
 	}
-	place := &fairqueue.Request{User: r.n.longReads.longPaths.Join(r.who.User)}
-	defer place.User.Leave()
-	if !place.TryAcquire() {
-		return dfs.Errorf(dfs.Retriable, "User %s already has %d calls in progress on paths of over %d levels or %d characters. Try again later.",
+
+	slot := &fairqueue.Request{User: r.n.longReads.longPaths.Join(r.who.User)}
+	defer slot.User.Leave()
+	if !slot.TryAcquire() {
+		return dfs.Errorf(dfs.Retriable,
+			"User %s already has %d calls in progress on paths of over %d levels or %d characters. "+
+				"Try again later.",
 			r.who.User, maxLongPathCallsPerUser, dfs.MaxPathDepth, dfs.MaxPathLength)
 	}
-	r.longPath = place
+	r.longPath = slot
 	return nil
 }
 

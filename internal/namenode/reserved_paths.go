@@ -12,14 +12,19 @@ func reservedDirStatus() dfs.FileStatus {
 
 // listReservedDir returns the entries of /.reserved that sort after the given name.
 func (r *request) listReservedDir(after string) *dfs.Listing {
-	l := new(dfs.Listing)
+	listing := new(dfs.Listing)
 	for _, name := range []string{".inodes", "raw"} {
 		if name > after {
-			l.Entries = append(l.Entries, dfs.ListEntry{FileStatus: dfs.FileStatus{
-				Type: dfs.TypeDirectory, Name: name, Mode: 0o770, Owner: r.n.cfg.Superuser, ModTime: r.n.started.UnixMilli()}})
+			listing.Entries = append(listing.Entries, dfs.ListEntry{FileStatus: dfs.FileStatus{
+				Type:    dfs.TypeDirectory,
+				Name:    name,
+				Mode:    0o770,
+				Owner:   r.n.cfg.Superuser,
+				ModTime: r.n.started.UnixMilli(),
+			}})
 		}
 	}
-	return l
+	return listing
 }
 
 // isReservedRoot reports whether the path components name /.reserved itself.
@@ -33,5 +38,9 @@ func isReservedRawPath(path string) bool {
 
 // reservedRawDeniedError returns the error for a non-superuser's mutation through /.reserved/raw.
 func (r *request) reservedRawDeniedError(call operation) error {
-	return &dfs.Error{Kind: dfs.Permission, Msg: "Access denied for user " + r.who.User + ". Superuser privilege is required for operation " + call.name}
+	return &dfs.Error{
+		Kind: dfs.Permission,
+		Msg: "Access denied for user " + r.who.User +
+			". Superuser privilege is required for operation " + call.name,
+	}
 }

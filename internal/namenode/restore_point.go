@@ -18,10 +18,12 @@ func (n *NameNode) ListRestorePoints(c *protocol.Caller) ([]protocol.RestorePoin
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	// ConfirmActive cannot block forever: a leader without a majority steps down.
 	if err := n.ConfirmActive(context.Background()); err != nil {
 		return nil, err
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	return n.ns.RestorePoints(), nil
@@ -33,7 +35,9 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *protocol.Caller, n
 	if name == "" {
 		return dfs.Errorf(dfs.IllegalArgument, "a restore point needs a name")
 	}
-	_, err := n.commitRestorePointEdit(ctx, c, opCreateRestorePoint, &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}, func() error {
+
+	edit := &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}
+	_, err := n.commitRestorePointEdit(ctx, c, opCreateRestorePoint, edit, func() error {
 		return n.checkSnapshotName("/.points", name)
 	})
 	return err
@@ -41,8 +45,8 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *protocol.Caller, n
 
 // DeleteRestorePoint deletes a restore point and frees the data that nothing else refers to.
 func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *protocol.Caller, name string) error {
-	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
-	_, err := n.commitRestorePointEdit(ctx, c, opDeleteRestorePoint, o, nil)
+	edit := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
+	_, err := n.commitRestorePointEdit(ctx, c, opDeleteRestorePoint, edit, nil)
 	return err
 }
 
@@ -50,29 +54,34 @@ func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *protocol.Caller, n
 const maxDryRunChanges = 1000
 
 // Rollback reverts the whole namespace to a restore point. A dry run only reports the changes.
-func (n *NameNode) Rollback(ctx context.Context, c *protocol.Caller, req *control.RollbackRequest) (*control.RollbackReply, error) {
+func (n *NameNode) Rollback(
+	ctx context.Context, c *protocol.Caller, req *control.RollbackRequest,
+) (*control.RollbackReply, error) {
 	reply, err := n.resolveRollbackTarget(ctx, c, req)
 	if err != nil || req.DryRun {
 		return reply, err
 	}
-	o := &op.DirSnapshot{Action: op.SnapshotRollback, Name: reply.Point.Name}
-	n.rollbackTarget.Store(&o.Name)
+
+	edit := &op.DirSnapshot{Action: op.SnapshotRollback, Name: reply.Point.Name}
+	n.rollbackTarget.Store(&edit.Name)
 	defer n.rollbackTarget.Store(nil)
-	var d *op.SnapshotResult
+
 	// A rollback first saves the current state as a restore point with a unique, timestamped name.
-	for at, taken := time.Now(), true; taken; at = at.Add(time.Millisecond) {
-		o.NewName = undoPointName(at)
-		d, err = n.commitRestorePointEdit(ctx, c, opRollback, o, nil)
-		taken = dfs.Is(err, dfs.AlreadyExists)
+	var result *op.SnapshotResult
+	for at, isNameTaken := time.Now(), true; isNameTaken; at = at.Add(time.Millisecond) {
+		edit.NewName = undoPointName(at)
+		result, err = n.commitRestorePointEdit(ctx, c, opRollback, edit, nil)
+		isNameTaken = dfs.Is(err, dfs.AlreadyExists)
 	}
 	if err != nil {
 		return nil, err
 	}
-	n.log.Warn("rolled the namespace back to a restore point",
-		"point", reply.Point.Name, "time", time.UnixMilli(reply.Point.Time), "undo", d.Name, "user", c.User)
-	reply.Undo = d.Name
-	if d.Rollback != nil {
-		reply.Copies = len(d.Rollback.Copies)
+
+	n.log.Warn("rolled the namespace back to a restore point", "point", reply.Point.Name,
+		"time", time.UnixMilli(reply.Point.Time), "undo", result.Name, "user", c.User)
+	reply.Undo = result.Name
+	if result.Rollback != nil {
+		reply.Copies = len(result.Rollback.Copies)
 	}
 	return reply, nil
 }
@@ -91,16 +100,20 @@ func (n *NameNode) RollbackTarget() string {
 
 // resolveRollbackTarget finds the restore point for a rollback. For a dry run it also computes the
 // diff against the current namespace.
-func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *protocol.Caller, req *control.RollbackRequest) (*control.RollbackReply, error) {
+func (n *NameNode) resolveRollbackTarget(
+	ctx context.Context, c *protocol.Caller, req *control.RollbackRequest,
+) (*control.RollbackReply, error) {
 	r, err := n.beginSuperuserRequest(c, opRollback.name)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	if err := n.ConfirmActive(ctx); err != nil {
 		return nil, err
 	}
-	p, err := n.restorePoints.findOrCreateRestorePoint(ctx, req)
+
+	point, err := n.restorePoints.findOrCreateRestorePoint(ctx, req)
 	read := n.beginLongRead(ctx, c.User)
 	defer read.end()
 	n.nsMu.RLock()
@@ -109,26 +122,29 @@ func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *protocol.Caller
 		err = n.active.checkAcceptsMutations()
 	}
 	if err != nil || !req.DryRun {
-		return &control.RollbackReply{Point: p}, err
+		return &control.RollbackReply{Point: point}, err
 	}
-	reply := &control.RollbackReply{Point: p}
-	d, err := n.ns.RestorePointDiff(p.Name, read.pauseDiffLocked)
+
+	reply := &control.RollbackReply{Point: point}
+	diff, err := n.ns.RestorePointDiff(point.Name, read.pauseDiffLocked)
 	if err != nil {
 		return nil, err
 	}
-	err = read.yieldLocked(func() { reply.Changes = d.Report() })
+
+	err = read.yieldLocked(func() { reply.Changes = diff.Report() })
 	reply.Total = len(reply.Changes)
 	reply.Changes = reply.Changes[:min(reply.Total, maxDryRunChanges)]
 	return reply, err
 }
 
-// commitRestorePointEdit commits an edit that creates, deletes or rolls back to a restore point. It
-// requires superuser privilege.
+// commitRestorePointEdit commits a copy of template, which creates, deletes or rolls back to a
+// restore point. The check callback, if not nil, can reject the edit. The call requires superuser
+// privilege.
 func (n *NameNode) commitRestorePointEdit(
 	ctx context.Context,
 	c *protocol.Caller,
 	call operation,
-	o *op.DirSnapshot,
+	template *op.DirSnapshot,
 	check func() error,
 ) (*op.SnapshotResult, error) {
 	r, err := n.beginSuperuserRequest(c, call.name)
@@ -136,39 +152,43 @@ func (n *NameNode) commitRestorePointEdit(
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	result, err := n.mutateNamespace(ctx, r, call, "/", func(r *request) (op.Op, error) {
 		if check != nil {
 			if err := check(); err != nil {
 				return nil, err
 			}
 		}
-		next := *o
-		next.Head = r.newAtMostOnceOpHeader(0)
-		next.Dir = dfs.RootInodeID
-		next.Flags = o.Flags | op.SnapshotPoint
-		return &next, nil
+
+		edit := *template
+		edit.Head = r.newAtMostOnceOpHeader(0)
+		edit.Dir = dfs.RootInodeID
+		edit.Flags = template.Flags | op.SnapshotPoint
+		return &edit, nil
 	})
-	r.addAuditEntry(err, call.name, "/.points/"+o.Name, "", nil)
+
+	r.addAuditEntry(err, call.name, "/.points/"+template.Name, "", nil)
 	if err != nil {
 		return nil, err
 	}
-	d, ok := result.(*op.SnapshotResult)
+	applied, ok := result.(*op.SnapshotResult)
 	if !ok {
 		return nil, unexpectedResultError(call.name)
 	}
-	n.updateLeasesAfterRestorePointOp(ctx, d)
-	return d, nil
+
+	n.updateLeasesAfterRestorePointOp(ctx, applied)
+	return applied, nil
 }
 
 // updateLeasesAfterRestorePointOp updates leases and wakes background work after a restore point
 // op.
-func (n *NameNode) updateLeasesAfterRestorePointOp(ctx context.Context, d *op.SnapshotResult) {
-	if d.Rollback != nil {
+func (n *NameNode) updateLeasesAfterRestorePointOp(ctx context.Context, result *op.SnapshotResult) {
+	if result.Rollback != nil {
 		// Forget pending block recoveries: the rollback may have moved or deleted their blocks.
 		n.leases.recoveries.Reset()
 	}
-	n.leases.releaseDeletedFileLeases(ctx, d.Files)
-	if d.Pending {
+	n.leases.releaseDeletedFileLeases(ctx, result.Files)
+	if result.Pending {
 		n.wakeDeletedInodeCleanup()
 	}
 	n.wakePeriodicTasks()

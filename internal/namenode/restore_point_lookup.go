@@ -42,18 +42,20 @@ func (m *restorePointManager) discardUndoLog() {
 // storeUndoRecord saves the previous state of the inodes that a transaction has just changed, so
 // that it can be rolled back. The caller must hold the namespace lock.
 func (m *restorePointManager) storeUndoRecord(txid dfs.TxID) {
-	begin := m.ns.HistoryWindowStart()
-	if begin == 0 {
+	windowStart := m.ns.HistoryWindowStart()
+	if windowStart == 0 {
 		m.windowStart = 0
 		return
 	}
-	if begin != m.windowStart {
+
+	if windowStart != m.windowStart {
 		if m.windowStart == 0 {
 			m.undoLog.DiscardEventsThroughTxID(txid - 1)
 		}
-		m.undoLog.AllowDeletingFilesBefore(begin)
-		m.windowStart = begin
+		m.undoLog.AllowDeletingFilesBefore(windowStart)
+		m.windowStart = windowStart
 	}
+
 	m.rec = m.ns.AppendUndoRecord(m.rec[:0])
 	m.undoLog.Add(txid, m.rec)
 }
@@ -67,6 +69,7 @@ func (l *restorePointLRU) markUsedAndEvictExpired(txid dfs.TxID, now time.Time) 
 		l.list = slices.DeleteFunc(l.list, func(a requestedPoint) bool { return a.txid == txid })
 		l.list = append(l.list, requestedPoint{txid, now})
 	}
+
 	for len(l.list) > 0 && (len(l.list) > maxRequestedPoints || now.Sub(l.list[0].used) > requestedPointTTL) {
 		expired = append(expired, l.list[0].txid)
 		l.list = slices.Delete(l.list, 0, 1)
@@ -76,72 +79,86 @@ func (l *restorePointLRU) markUsedAndEvictExpired(txid dfs.TxID, now time.Time) 
 
 // findOrCreateRestorePoint returns the restore point that req selects by name, time or transaction
 // ID. For a time or transaction, it creates the restore point if necessary.
-func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req *control.RollbackRequest) (p protocol.RestorePoint, err error) {
+func (m *restorePointManager) findOrCreateRestorePoint(
+	ctx context.Context, req *control.RollbackRequest,
+) (preceding protocol.RestorePoint, err error) {
 	m.nsMu.RLock()
 	points := m.ns.RestorePoints()
-	begin := m.ns.HistoryWindowStart()
-	last := m.ns.LastAppliedTxID()
+	windowStart := m.ns.HistoryWindowStart()
+	lastTxID := m.ns.LastAppliedTxID()
 	err = m.host.checkAcceptsMutations()
 	m.nsMu.RUnlock()
 	if err != nil {
-		return p, err
+		return preceding, err
 	}
-	for _, p := range points {
-		if p.Name == req.Name {
-			return p, nil
+
+	for _, point := range points {
+		if point.Name == req.Name {
+			return point, nil
 		}
 	}
 	if req.Name != "" {
-		return p, namespace.NoRestorePointError(req.Name)
+		return preceding, namespace.NoRestorePointError(req.Name)
 	}
-	for _, q := range points {
-		if (req.TxID != 0 && q.TxID <= req.TxID) || (req.TxID == 0 && q.Time <= req.Time) {
-			p = q
+
+	// Find the last restore point at or before the requested transaction or time.
+	for _, point := range points {
+		if (req.TxID != 0 && point.TxID <= req.TxID) || (req.TxID == 0 && point.Time <= req.Time) {
+			preceding = point
 		}
 	}
 	switch {
-	case p.Name == "":
-		return p, &dfs.Error{Kind: dfs.Other, Msg: "There is no restore point that old. fs dfsadmin -restorePoint list shows all restore points."}
-	case req.TxID > last:
-		return p, dfs.Errorf(dfs.IllegalArgument, "The last transaction is %d.", last)
-	case begin == 0 || p.TxID < begin:
-		return p, historyUnavailableError(p)
+	case preceding.Name == "":
+		return preceding, &dfs.Error{
+			Kind: dfs.Other,
+			Msg:  "There is no restore point that old. fs dfsadmin -restorePoint list shows all restore points.",
+		}
+	case req.TxID > lastTxID:
+		return preceding, dfs.Errorf(dfs.IllegalArgument, "The last transaction is %d.", lastTxID)
+	case windowStart == 0 || preceding.TxID < windowStart:
+		return preceding, historyUnavailableError(preceding)
 	}
-	txid, when := req.TxID, p.Time
+
+	txid, when := req.TxID, preceding.Time
 	if txid == 0 {
-		if txid, when, err = m.txidAtTime(p, req.Time); err != nil {
-			return p, err
+		if txid, when, err = m.txidAtTime(preceding, req.Time); err != nil {
+			return preceding, err
 		}
 	}
-	return m.createRestorePointAtTxID(ctx, p, txid, when)
+	return m.createRestorePointAtTxID(ctx, preceding, txid, when)
 }
 
 // historyUnavailableError returns the error for a time at which the namespace's state is no longer
-// known. It names the nearest earlier restore point, p. The error is not NotFound, because clients
+// known. It names the nearest earlier restore point. The error is not NotFound, because clients
 // would show that only as "no such file".
-func historyUnavailableError(p protocol.RestorePoint) error {
-	return dfs.Errorf(dfs.Other, "There is no history for that time: there was no history window, another NameNode "+
-		"has the history, or the disk was full. The last restore point before it is %s of %s, transaction %d.",
-		p.Name, time.UnixMilli(p.Time).Format(time.DateTime), p.TxID)
+func historyUnavailableError(preceding protocol.RestorePoint) error {
+	return dfs.Errorf(dfs.Other, "There is no history for that time: there was no history window, "+
+		"another NameNode has the history, or the disk was full. "+
+		"The last restore point before it is %s of %s, transaction %d.",
+		preceding.Name, time.UnixMilli(preceding.Time).Format(time.DateTime), preceding.TxID)
 }
 
 // txidAtTime returns the ID and time of the last transaction at or before the Unix time ms. It
-// searches forward from restore point p.
-func (m *restorePointManager) txidAtTime(p protocol.RestorePoint, ms int64) (txid dfs.TxID, when int64, err error) {
-	txid, when = p.TxID, p.Time
-	first, _ := m.undoLog.Read(p.TxID+1, func(tx dfs.TxID, rec []byte) bool {
+// searches forward from the preceding restore point.
+func (m *restorePointManager) txidAtTime(
+	preceding protocol.RestorePoint, ms int64,
+) (txid dfs.TxID, when int64, err error) {
+	txid, when = preceding.TxID, preceding.Time
+	first, _ := m.undoLog.Read(preceding.TxID+1, func(tx dfs.TxID, rec []byte) bool {
 		if len(rec) == 0 {
 			return true
 		}
-		at, _, bad := namespace.DecodeUndoRecord(rec, nil)
-		if err = bad; err != nil || at > ms {
+		at, _, decodeErr := namespace.DecodeUndoRecord(rec, nil)
+		err = decodeErr
+		if err != nil || at > ms {
 			return false
 		}
 		txid, when = tx, at
 		return true
 	})
-	if first > p.TxID+1 {
-		err = historyUnavailableError(p)
+
+	if first > preceding.TxID+1 {
+		err = historyUnavailableError(preceding)
 	}
 	return txid, when, err
 }
@@ -150,121 +167,133 @@ func (m *restorePointManager) txidAtTime(p protocol.RestorePoint, ms int64) (txi
 // concurrent edits can make fail.
 const maxPastPointAttempts = 20
 
-// createRestorePointAtTxID creates a restore point as of txid, given the preceding restore point p.
+// createRestorePointAtTxID creates a restore point as of txid, given the preceding restore point.
 func (m *restorePointManager) createRestorePointAtTxID(
 	ctx context.Context,
-	p protocol.RestorePoint,
+	preceding protocol.RestorePoint,
 	txid dfs.TxID,
 	timeMillis int64,
 ) (protocol.RestorePoint, error) {
-	if p.TxID == txid && p.Auto {
-		return p, nil
+	if preceding.TxID == txid && preceding.Auto {
+		return preceding, nil
 	}
-	if err := m.safeMode.RejectIfInSafeMode("look up transaction "+strconv.FormatUint(uint64(txid), 10), "", time.Now()); err != nil {
-		return p, err // safe mode forbids creating a restore point
+	action := "look up transaction " + strconv.FormatUint(uint64(txid), 10)
+	if err := m.safeMode.RejectIfInSafeMode(action, "", time.Now()); err != nil {
+		return preceding, err // safe mode forbids creating a restore point
 	}
+
 	for range maxPastPointAttempts {
+		// The state at txid is derived from the next restore point, so create one if there is none.
 		m.nsMu.RLock()
-		until := m.ns.NextRestorePointTxID(txid)
-		rollbacks := m.ns.RollbacksAfter(until)
+		nextPointTxID := m.ns.NextRestorePointTxID(txid)
+		rollbacks := m.ns.RollbacksAfter(nextPointTxID)
 		m.nsMu.RUnlock()
-		if until == 0 {
-			if err := m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotInHistoryWindow}); err != nil {
-				return p, err
+		if nextPointTxID == 0 {
+			next := &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotInHistoryWindow}
+			if err := m.proposeRestorePointOp(ctx, next); err != nil {
+				return preceding, err
 			}
 			continue
 		}
-		o, err := m.buildRestorePointOpFromUndoLog(p, txid, timeMillis, until, rollbacks)
+
+		edit, err := m.buildRestorePointOpFromUndoLog(preceding, txid, timeMillis, nextPointTxID, rollbacks)
 		if err != nil {
-			return p, err
+			return preceding, err
 		}
-		o.Head = op.Head{Time: m.host.NowMillis()}
-		result, err := m.host.Propose(ctx, o)
+		edit.Head = op.Head{Time: m.host.NowMillis()}
+		result, err := m.host.Propose(ctx, edit)
 		if dfs.Is(err, dfs.Conflict) {
 			continue
 		}
-		d, ok := result.(*op.SnapshotResult)
+		created, ok := result.(*op.SnapshotResult)
 		if err != nil || !ok {
-			return p, err
+			return preceding, err
 		}
+
 		for _, old := range m.requested.markUsedAndEvictExpired(txid, time.Now()) {
 			m.deleteRestorePoint(ctx, "@"+strconv.FormatUint(uint64(old), 10))
 		}
-		return protocol.RestorePoint{Name: d.Name, Time: o.When, TxID: txid, Auto: true}, nil
+		return protocol.RestorePoint{Name: created.Name, Time: edit.When, TxID: txid, Auto: true}, nil
 	}
-	return p, &dfs.Error{Kind: dfs.Retriable, Msg: "Restore points keep changing. Try again."}
+	return preceding, &dfs.Error{Kind: dfs.Retriable, Msg: "Restore points keep changing. Try again."}
 }
 
 // buildRestorePointOpFromUndoLog returns the edit that creates a restore point for the past
 // transaction txid. It derives that state from the undo records of later transactions.
 func (m *restorePointManager) buildRestorePointOpFromUndoLog(
-	p protocol.RestorePoint,
+	preceding protocol.RestorePoint,
 	txid dfs.TxID,
 	timeMillis int64,
 	nextPointTxID dfs.TxID,
 	rollbacks []dfs.TxID,
 ) (*op.Recall, error) {
-	c, size := namespace.NewUndoCollector(txid, timeMillis, nextPointTxID), 0
+	collector := namespace.NewUndoCollector(txid, timeMillis, nextPointTxID)
+	size := 0
 	var err error
 	first, last := m.undoLog.Read(txid+1, func(tx dfs.TxID, rec []byte) bool {
 		if tx <= nextPointTxID {
 			size += len(rec)
-			err = c.AddUndoRecord(rec)
+			err = collector.AddUndoRecord(rec)
 		}
 		return err == nil && tx < nextPointTxID && size < dfs.MaxRecord/2
 	})
-	for _, turn := range rollbacks {
+
+	for _, rollback := range rollbacks {
 		if err == nil {
-			m.undoLog.Read(turn, func(_ dfs.TxID, rec []byte) bool {
+			m.undoLog.Read(rollback, func(_ dfs.TxID, rec []byte) bool {
 				size += len(rec)
-				err = c.AddRollback(turn, rec)
+				err = collector.AddRollback(rollback, rec)
 				return false
 			})
 		}
 	}
+
 	switch {
 	case err != nil:
 		return nil, err
 	case first > txid+1 || (last < nextPointTxID && size < dfs.MaxRecord/2):
-		return nil, historyUnavailableError(p)
+		return nil, historyUnavailableError(preceding)
 	case size >= dfs.MaxRecord/2:
-		return nil, dfs.Errorf(
-			dfs.Other,
-			"Too much has changed between transaction %d and the next restore point, %d. The last one before is %s.",
-			txid,
-			nextPointTxID,
-			p.Name,
-		)
+		return nil, dfs.Errorf(dfs.Other,
+			"Too much has changed between transaction %d and the next restore point, %d. "+
+				"The last one before is %s.",
+			txid, nextPointTxID, preceding.Name)
 	}
-	return c.RetroactiveRestorePointOp(), nil
+	return collector.RetroactiveRestorePointOp(), nil
 }
 
 // resolveRestorePointNameLocked maps a time or transaction, such as @18.00, @90m or @4711, to a
 // restore point's name, and returns other names unchanged. It may release the namespace lock to
 // create the restore point, so call it before reading the namespace.
-func (m *restorePointManager) resolveRestorePointNameLocked(name string, requestTime time.Time, forMutation bool) (string, error) {
-	if slices.ContainsFunc(m.ns.RestorePoints(), func(p protocol.RestorePoint) bool { return p.Name == name }) {
+func (m *restorePointManager) resolveRestorePointNameLocked(
+	name string, requestTime time.Time, forMutation bool,
+) (string, error) {
+	hasName := func(point protocol.RestorePoint) bool { return point.Name == name }
+	if slices.ContainsFunc(m.ns.RestorePoints(), hasName) {
 		return name, nil
 	}
+
 	req := &control.RollbackRequest{}
 	now, text := m.host.wallTime(requestTime).In(m.zone), name[1:]
-	when, ok := protocol.ParseTime(text, now)
-	if !ok {
-		when, ok = protocol.ParseTime(strings.ReplaceAll(text, ".", ":"), now)
+	when, isTime := protocol.ParseTime(text, now)
+	if !isTime {
+		when, isTime = protocol.ParseTime(strings.ReplaceAll(text, ".", ":"), now)
 	}
 	if txid, err := strconv.ParseUint(text, 10, 64); err == nil {
 		req.TxID = dfs.TxID(txid)
-	} else if !ok {
+	} else if !isTime {
 		return name, nil
 	}
 	req.Time = when.UnixMilli()
+
 	if forMutation {
 		// Past states are read-only and this mutation will be rejected, so don't create a restore
 		// point.
 		return name, nil
 	}
+
 	m.nsMu.RUnlock()
 	defer m.nsMu.RLock()
-	p, err := m.findOrCreateRestorePoint(context.Background(), req)
-	return p.Name, err
+	point, err := m.findOrCreateRestorePoint(context.Background(), req)
+	return point.Name, err
 }

@@ -81,10 +81,18 @@ func newRestorePointManager(
 ) *restorePointManager {
 	dir := cfg.NameDirs[0]
 	return &restorePointManager{
-		sharedState: shared, host: host, cfg: &cfg.Files.History, zone: cfg.Files.Trash.Zone,
-		nameDirs: cfg.NameDirs, retainedImages: cfg.Durable.Retain, diskSpace: diskSpace,
+		sharedState:    shared,
+		host:           host,
+		cfg:            &cfg.Files.History,
+		zone:           cfg.Files.Trash.Zone,
+		nameDirs:       cfg.NameDirs,
+		retainedImages: cfg.Durable.Retain,
+		diskSpace:      diskSpace,
 		undoLog: inotify.New(inotify.Options{
-			FS: cfg.FS, Dir: path.Join(dir, "past"), Files: maxUndoLogFiles, Log: shared.log,
+			FS:       cfg.FS,
+			Dir:      path.Join(dir, "past"),
+			Files:    maxUndoLogFiles,
+			Log:      shared.log,
 			HasSpace: func(size int64) bool { return diskSpace.EnsureSpace(dir, size, 1) },
 		}),
 	}
@@ -95,38 +103,45 @@ const maxUndoLogFiles = 8192
 
 // createAndExpireRestorePoints creates a restore point if one is due, and deletes the expired ones.
 func (m *restorePointManager) createAndExpireRestorePoints(ctx context.Context) {
-	h, now := m.cfg, m.host.NowMillis()
+	cfg, now := m.cfg, m.host.NowMillis()
 	if m.safeMode.IsOn() {
 		return
 	}
+
 	m.nsMu.RLock()
 	points, rollbacks := m.ns.RestorePoints(), m.ns.RollbacksAfter(0)
 	m.nsMu.RUnlock()
-	if h.Window > 0 && m.isRestorePointDue(points, now, h.Step) {
+	if cfg.Window > 0 && m.isRestorePointDue(points, now, cfg.Step) {
 		m.createAutomaticRestorePoint(ctx)
 		m.persistPeakClusterCapacity(ctx)
 	}
+
 	// Check again with the median of the HA NameNodes' clocks, so that one wrong clock cannot
 	// expire all restore points.
-	if expired := h.expiredRestorePoints(points, rollbacks, now); len(expired) > 0 {
-		for _, name := range h.expiredRestorePoints(points, rollbacks, m.host.medianWallTime(ctx, time.Now()).UnixMilli()) {
+	if expired := cfg.expiredRestorePoints(points, rollbacks, now); len(expired) > 0 {
+		medianNow := m.host.medianWallTime(ctx, time.Now()).UnixMilli()
+		for _, name := range cfg.expiredRestorePoints(points, rollbacks, medianNow) {
 			m.deleteRestorePoint(ctx, name)
 		}
 	}
-	if h.Window > 0 {
+
+	if cfg.Window > 0 {
 		m.enforceSpaceLimits(ctx, points)
 	}
 }
 
 // isRestorePointDue reports whether a new automatic restore point is needed: the namespace has
 // changed, and enough time or transactions separate now from the last automatic restore point.
-func (m *restorePointManager) isRestorePointDue(points []protocol.RestorePoint, nowMillis int64, step time.Duration) bool {
-	for _, p := range slices.Backward(points) {
-		if p.Auto {
+func (m *restorePointManager) isRestorePointDue(
+	points []protocol.RestorePoint, nowMillis int64, step time.Duration,
+) bool {
+	for _, point := range slices.Backward(points) {
+		if point.Auto {
 			m.nsMu.RLock()
 			defer m.nsMu.RUnlock()
-			return (max(nowMillis-p.Time, p.Time-nowMillis) >= step.Milliseconds() || m.ns.LastAppliedTxID() >= p.TxID+maxTxnsBetweenPoints) &&
-				m.ns.HasChangedSinceRestorePoint(p.Name)
+			hasStepPassed := max(nowMillis-point.Time, point.Time-nowMillis) >= step.Milliseconds()
+			hasManyEdits := m.ns.LastAppliedTxID() >= point.TxID+maxTxnsBetweenPoints
+			return (hasStepPassed || hasManyEdits) && m.ns.HasChangedSinceRestorePoint(point.Name)
 		}
 	}
 	return true
@@ -135,65 +150,73 @@ func (m *restorePointManager) isRestorePointDue(points []protocol.RestorePoint, 
 // expiredRestorePoints returns the automatic restore points to delete: those older than c.Window,
 // and any beyond one per c.Step interval. The second rule does not apply to restore points created
 // by a rollback, because nothing else records what the rollback restored.
-func (c *RestorePointConfig) expiredRestorePoints(points []protocol.RestorePoint, rollbacks []dfs.TxID, nowMillis int64) (names []string) {
-	var last protocol.RestorePoint
-	for k, p := range points {
-		if !p.Auto {
+func (c *RestorePointConfig) expiredRestorePoints(
+	points []protocol.RestorePoint, rollbacks []dfs.TxID, nowMillis int64,
+) (names []string) {
+	var lastKept protocol.RestorePoint
+	for i, point := range points {
+		if !point.Auto {
 			continue
 		}
+
 		// Keep the newest restore point that is older than the retention period, because it is
 		// needed to read the namespace as of that period's start.
-		next := nowMillis
-		for _, q := range points[k+1:] {
-			if q.Auto {
-				next = q.Time
+		nextTime := nowMillis
+		for _, later := range points[i+1:] {
+			if later.Auto {
+				nextTime = later.Time
 				break
 			}
 		}
-		switch {
-		case c.Window == 0, next < nowMillis-c.Window.Milliseconds(),
-			p.Time < nowMillis-fineGrainedRetention.Milliseconds() && last.Time != 0 && p.Time-last.Time < c.Step.Milliseconds() &&
-				p.TxID < last.TxID+maxTxnsBetweenPoints/2 && !slices.Contains(rollbacks, p.TxID):
-			names = append(names, p.Name)
-		default:
-			last = p
+
+		isOutsideWindow := c.Window == 0 || nextTime < nowMillis-c.Window.Milliseconds()
+		isOld := point.Time < nowMillis-fineGrainedRetention.Milliseconds()
+		isCloseToLastKept := lastKept.Time != 0 &&
+			point.Time-lastKept.Time < c.Step.Milliseconds() &&
+			point.TxID < lastKept.TxID+maxTxnsBetweenPoints/2
+		if isOutsideWindow || (isOld && isCloseToLastKept && !slices.Contains(rollbacks, point.TxID)) {
+			names = append(names, point.Name)
+		} else {
+			lastKept = point
 		}
 	}
 	return names
 }
 
 func (m *restorePointManager) createAutomaticRestorePoint(ctx context.Context) {
-	_ = m.proposeRestorePointOp(
-		ctx,
-		&op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotInHistoryWindow},
-	) // the error was already logged by proposeRestorePointOp
+	edit := &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotInHistoryWindow}
+	_ = m.proposeRestorePointOp(ctx, edit) // the error is already logged
 }
 
 func (m *restorePointManager) deleteRestorePoint(ctx context.Context, name string) {
-	_ = m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}) // the error was already logged by proposeRestorePointOp
+	edit := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
+	_ = m.proposeRestorePointOp(ctx, edit) // the error is already logged
 }
 
 // proposeRestorePointOp commits a restore point edit that the NameNode itself initiates, not a
 // client.
-func (m *restorePointManager) proposeRestorePointOp(ctx context.Context, o *op.DirSnapshot) error {
-	o.Head = op.Head{Time: m.host.NowMillis()}
-	o.Dir = dfs.RootInodeID
-	o.Flags |= op.SnapshotPoint
-	m.nsMu.RLock()
+func (m *restorePointManager) proposeRestorePointOp(ctx context.Context, edit *op.DirSnapshot) error {
+	edit.Head = op.Head{Time: m.host.NowMillis()}
+	edit.Dir = dfs.RootInodeID
+	edit.Flags |= op.SnapshotPoint
+
 	// Check the edit first, so that one that would fail is not written to the edit log on every
 	// retry.
-	err := m.ns.Precheck(o)
+	m.nsMu.RLock()
+	err := m.ns.Precheck(edit)
 	m.nsMu.RUnlock()
+
 	var result any
 	if err == nil {
-		result, err = m.host.Propose(ctx, o)
+		result, err = m.host.Propose(ctx, edit)
 	}
 	m.logErrorOnce(err)
 	if err != nil {
 		return err
 	}
-	if d, ok := result.(*op.SnapshotResult); ok {
-		m.host.updateLeasesAfterRestorePointOp(ctx, d)
+
+	if applied, ok := result.(*op.SnapshotResult); ok {
+		m.host.updateLeasesAfterRestorePointOp(ctx, applied)
 	}
 	return nil
 }
@@ -215,10 +238,12 @@ func (m *restorePointManager) createRestorePointBeforeDelete(ctx context.Context
 	if m.cfg.Window == 0 || m.host.checkAcceptsMutations() != nil || m.safeMode.IsOn() {
 		return
 	}
+
 	m.nsMu.RLock()
 	due := hasChildren()
 	points := m.ns.RestorePoints()
 	m.nsMu.RUnlock()
+
 	if due && m.isRestorePointDue(points, m.host.NowMillis(), minRestorePointGap) {
 		m.createAutomaticRestorePoint(ctx)
 	}
@@ -249,77 +274,97 @@ func (r *restorePointSpaceLimiter) trackPeakCapacity(liveCapacity int64, now tim
 // exceedsSpaceLimit reports whether the data kept for restore points exceeds the given percentage
 // of the cluster's capacity, or its free space. If over 10 % of the capacity is offline, it must
 // exceed both, because deleting a restore point is irreversible.
-func (r *restorePointSpaceLimiter) exceedsSpaceLimit(retainedBytes int64, stats *blockmanager.Stats, percent int, now time.Time) bool {
-	over, full := retainedBytes > r.capacity/100*int64(percent), retainedBytes > stats.Remaining
+func (r *restorePointSpaceLimiter) exceedsSpaceLimit(
+	retainedBytes int64, stats *blockmanager.Stats, percent int, now time.Time,
+) bool {
+	exceedsShare := retainedBytes > r.capacity/100*int64(percent)
+	exceedsFreeSpace := retainedBytes > stats.Remaining
 	switch {
 	case stats.Capacity == 0:
 		return false
 	case stats.Capacity < r.capacity/10*9:
-		return over && full
+		return exceedsShare && exceedsFreeSpace
 	}
-	return over || (full && now.Sub(r.lastDrop) >= time.Second) // DataNodes get a second to free a dropped restore point's blocks
+
+	// DataNodes get a second to free the blocks of a dropped restore point.
+	return exceedsShare || (exceedsFreeSpace && now.Sub(r.lastDrop) >= time.Second)
 }
 
 // wouldImagesOverflowNameDir reports whether restore points make the fsimages too large for a name
 // directory. After returning true, it returns false until the existing fsimages have been purged,
 // because dropping a restore point frees no space before then.
 func (m *restorePointManager) wouldImagesOverflowNameDir(retainedInodes int64) bool {
-	r, done := &m.limits, m.host.JournalStats().Checkpoints
+	limits, checkpoints := &m.limits, m.host.JournalStats().Checkpoints
 	m.nsMu.RLock()
-	c := m.ns.Counts()
+	counts := m.ns.Counts()
 	m.nsMu.RUnlock()
-	if done < r.nextDiskCheck || retainedInodes < (c.Files+c.Directories)/8 ||
-		!slices.ContainsFunc(m.nameDirs, func(dir string) bool { return !m.diskSpace.EnsureSpace(dir, 0, -1) }) {
+
+	if checkpoints < limits.nextDiskCheck || retainedInodes < (counts.Files+counts.Directories)/8 {
 		return false
 	}
-	r.nextDiskCheck = done + uint64(m.retainedImages)
+	lacksSpace := func(dir string) bool { return !m.diskSpace.EnsureSpace(dir, 0, -1) }
+	if !slices.ContainsFunc(m.nameDirs, lacksSpace) {
+		return false
+	}
+
+	limits.nextDiskCheck = checkpoints + uint64(m.retainedImages)
 	return true
 }
 
 // enforceSpaceLimits drops the oldest automatic restore points while they use too much space. It
 // never drops the newest one, because its replacement would be just as large.
 func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []protocol.RestorePoint) {
-	r := &m.limits
-	h := m.cfg
+	limits := &m.limits
+	cfg := m.cfg
 	now := time.Now()
+
 	m.nsMu.RLock()
 	live := m.blocks.StatsWithoutNodeCounts()
 	inodes, retainedBytes := m.ns.RestorePointUsage()
-	busy := m.ns.HasPendingDeletes()
+	hasPendingDeletes := m.ns.HasPendingDeletes()
 	m.nsMu.RUnlock()
-	r.trackPeakCapacity(live.Capacity, now, h.Window)
+
+	limits.trackPeakCapacity(live.Capacity, now, cfg.Window)
 	points = slices.DeleteFunc(points, func(p protocol.RestorePoint) bool { return !p.Auto })
-	if len(points) > 0 && points[0].Time <= now.Add(-h.Window).UnixMilli() {
-		r.warnedShort = false
+	if len(points) > 0 && points[0].Time <= now.Add(-cfg.Window).UnixMilli() {
+		limits.warnedShort = false
 	}
-	over := 0
+
+	dropCount := 0
 	switch {
-	case busy || len(points) < 2:
-	case r.exceedsSpaceLimit(retainedBytes, &live, h.Space, now):
-		over = 1
+	case hasPendingDeletes || len(points) < 2:
+	case limits.exceedsSpaceLimit(retainedBytes, &live, cfg.Space, now):
+		dropCount = 1
 	case m.wouldImagesOverflowNameDir(inodes):
-		over = len(points) / 2
+		dropCount = len(points) / 2
 	}
-	if over == 0 {
+	if dropCount == 0 {
 		return
 	}
-	if !r.warnedShort {
-		m.log.Warn("restore points use too much space; deleting the oldest automatic ones. Named restore points are "+
-			"kept until they are deleted explicitly",
-			"retained", retainedBytes, "capacity", r.capacity, "free", live.Remaining, "redoubt.namenode.history.space", h.Space,
+
+	if !limits.warnedShort {
+		m.log.Warn("restore points use too much space; deleting the oldest automatic ones. "+
+			"Named restore points are kept until they are deleted explicitly",
+			"retained", retainedBytes, "capacity", limits.capacity, "free", live.Remaining,
+			"redoubt.namenode.history.space", cfg.Space,
 			"inodes", inodes, "first", time.UnixMilli(points[0].Time))
 	}
-	r.warnedShort, r.lastDrop = true, now
-	for _, p := range points[:over] {
+
+	limits.warnedShort, limits.lastDrop = true, now
+	for _, p := range points[:dropCount] {
 		m.deleteRestorePoint(ctx, p.Name)
 	}
 }
 
 // persistPeakClusterCapacity saves the peak capacity in the edit log if it changed by over 10 %.
 func (m *restorePointManager) persistPeakClusterCapacity(ctx context.Context) {
-	known, now := m.storedPeakClusterCapacity(), m.limits.capacity
-	if now > known/10*11 || now < known/10*9 {
-		_, err := m.host.Propose(ctx, &op.Cluster{Head: op.Head{Time: m.host.NowMillis()}, Key: historyCapacityKey, Value: strconv.FormatInt(now, 10)})
+	stored, current := m.storedPeakClusterCapacity(), m.limits.capacity
+	if current > stored/10*11 || current < stored/10*9 {
+		_, err := m.host.Propose(ctx, &op.Cluster{
+			Head:  op.Head{Time: m.host.NowMillis()},
+			Key:   historyCapacityKey,
+			Value: strconv.FormatInt(current, 10),
+		})
 		m.logErrorOnce(err)
 	}
 }

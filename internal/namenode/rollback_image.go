@@ -53,10 +53,16 @@ type pendingRollbackImage struct {
 }
 
 func newRollbackImageKeeper(cfg *Config, ns *namespace.State, nsMu sync.Locker) *rollbackImageKeeper {
-	k := &rollbackImageKeeper{images: cfg.rollbackImages(), log: cfg.Log, nsMu: nsMu, ns: ns, diskSlot: make(chan struct{}, 1)}
-	k.hasOption = cfg.RollBackUpgrade
-	k.status.Store(new(upgradeProgress))
-	return k
+	keeper := &rollbackImageKeeper{
+		images:   cfg.rollbackImages(),
+		log:      cfg.Log,
+		nsMu:     nsMu,
+		ns:       ns,
+		diskSlot: make(chan struct{}, 1),
+	}
+	keeper.hasOption = cfg.RollBackUpgrade
+	keeper.status.Store(new(upgradeProgress))
+	return keeper
 }
 
 func (c *Config) rollbackImages() journal.RollbackImages {
@@ -67,7 +73,8 @@ func (c *Config) rollbackImages() journal.RollbackImages {
 func (k *rollbackImageKeeper) noteUpgradeEditLocked() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if u := k.ns.Upgrade(); u.InProgress() && u.TxID == k.ns.LastAppliedTxID() && !u.Imported {
+	upgrade := k.ns.Upgrade()
+	if upgrade.InProgress() && upgrade.TxID == k.ns.LastAppliedTxID() && !upgrade.Imported {
 		k.pending = &pendingRollbackImage{view: k.ns.NewCheckpointView(), earlier: k.pending}
 	}
 	k.publishLocked()
@@ -83,13 +90,15 @@ func (k *rollbackImageKeeper) noteRestoreLocked() {
 	k.publishLocked()
 }
 
-// publishLocked needs both locks.
+// publishLocked updates status from the namespace, and starts a sync if it has changed while the
+// keeper is active. The caller must hold the namespace lock and mu.
 func (k *rollbackImageKeeper) publishLocked() {
 	var next upgradeProgress
 	if u := k.ns.Upgrade(); !u.Imported {
 		next.current = u.TxID
 	}
 	next.ended.Finalized, next.ended.RolledBack = k.ns.EndedUpgrades()
+
 	if *k.status.Swap(&next) != next && k.isActive {
 		k.workers.Go(k.syncOrWarn)
 	}
@@ -133,13 +142,16 @@ func (k *rollbackImageKeeper) syncOrWarn() {
 func (k *rollbackImageKeeper) sync() error {
 	k.diskSlot <- struct{}{}
 	defer func() { <-k.diskSlot }()
+
 	k.mu.Lock()
 	pending, cluster, status := k.pending, k.cluster, *k.status.Load()
 	k.mu.Unlock()
 	if cluster.ClusterID == "" {
 		return nil
 	}
-	if k.hasOption { // first, so that the option cannot undo an upgrade that begins in this run
+
+	// Mark the option as used first, so that it cannot undo an upgrade that begins in this run.
+	if k.hasOption {
 		if err := k.images.MarkOptionUsed(); err != nil {
 			return err
 		}
@@ -147,32 +159,37 @@ func (k *rollbackImageKeeper) sync() error {
 	if status == (upgradeProgress{}) {
 		return nil
 	}
+
 	// A marker that exists may be unsynced, or missing from a directory that would then roll back.
 	if ended := max(status.ended.Finalized, status.ended.RolledBack); ended != 0 {
 		if err := k.images.End(ended); err != nil {
 			return err
 		}
 	}
-	onDisk := k.images.Inspect()
+
 	// An image that exists must stay, because the previous release may have written it.
-	switch hasImage := onDisk.Upgrade == status.current && onDisk.HasImage; {
+	onDisk := k.images.Inspect()
+	hasImage := onDisk.Upgrade == status.current && onDisk.HasImage
+	switch {
 	case status.current == 0 || hasImage:
 	case status.current <= onDisk.Ended: // finalize was interrupted
 		k.lacking.Store(uint64(status.current))
 	case pending != nil && pending.view.TxID() == status.current:
-		v := pending.view
-		if err := k.images.Save(fsimage.Info{Cluster: cluster, TxID: v.TxID(), Digest: v.Digest()}, v.Sections()); err != nil {
+		view := pending.view
+		info := fsimage.Info{Cluster: cluster, TxID: view.TxID(), Digest: view.Digest()}
+		if err := k.images.Save(info, view.Sections()); err != nil {
 			k.lacking.Store(uint64(status.current))
 			return err
 		}
 		k.lacking.Store(0)
-		k.log.Info("rollback image saved", "txid", v.TxID())
+		k.log.Info("rollback image saved", "txid", view.TxID())
 	default: // this peer has received the namespace during the upgrade
 		k.lacking.Store(uint64(status.current))
 		if err := k.images.Begin(status.current); err != nil {
 			return err
 		}
 	}
+
 	if pending != nil {
 		k.release(pending)
 	}
@@ -185,11 +202,13 @@ func (k *rollbackImageKeeper) release(done *pendingRollbackImage) {
 	defer k.nsMu.Unlock()
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	link := &k.pending
 	for *link != done {
 		link = &(*link).earlier
 	}
 	*link = nil
+
 	for p := done; p != nil; p = p.earlier {
 		if !p.isOrphaned {
 			k.ns.ReleaseCheckpointView(p.view)
@@ -197,28 +216,30 @@ func (k *rollbackImageKeeper) release(done *pendingRollbackImage) {
 	}
 }
 
-// giveUp removes the image of an upgrade that is about to be finalized. Otherwise a crash could leave
-// an image whose blocks the DataNodes have already deleted.
+// giveUp removes the image of an upgrade that is about to be finalized. Otherwise a crash could
+// leave an image whose blocks the DataNodes have already deleted.
 func (k *rollbackImageKeeper) giveUp(upgrade dfs.TxID) error {
 	k.diskSlot <- struct{}{}
 	defer func() { <-k.diskSlot }()
 	return k.images.End(upgrade)
 }
 
-// forgetLostUpgrades removes the files of upgrades that began after the namespace's last transaction,
-// which remain if only "current" was restored from a backup. They would keep the next upgrade from
-// saving its image. Only an active NameNode may call it, because a standby may merely lag behind.
+// forgetLostUpgrades removes the files of upgrades that began after the namespace's last
+// transaction, which remain if only "current" was restored from a backup. They would keep the next
+// upgrade from saving its image. Only an active NameNode may call it, because a standby may merely
+// lag behind.
 func (k *rollbackImageKeeper) forgetLostUpgrades() error {
 	k.diskSlot <- struct{}{}
 	defer func() { <-k.diskSlot }()
+
 	k.nsMu.Lock()
 	last := k.ns.LastAppliedTxID()
 	k.nsMu.Unlock()
 	return k.images.RemoveUpgradesAfter(last)
 }
 
-// rollBackUpgradeIfRequested runs before the journal is opened. It also completes a rollback that was
-// interrupted.
+// rollBackUpgradeIfRequested rolls the upgrade back if Config.RollBackUpgrade is set, or completes
+// a rollback that was interrupted. It runs before the journal is opened.
 //
 // The option acts only at the first start that has it. If it is left in a script, it therefore
 // cannot undo a later upgrade.
@@ -229,6 +250,7 @@ func rollBackUpgradeIfRequested(ctx context.Context, cfg *Config) error {
 			cfg.Log.Warn("the next start may ignore the rollback option", "err", err)
 		}
 	}
+
 	found := images.Inspect()
 	isRequested := cfg.RollBackUpgrade && !found.OptionUsed
 	switch {
@@ -239,13 +261,17 @@ func rollBackUpgradeIfRequested(ctx context.Context, cfg *Config) error {
 	case ha.HasJoinedAfterRollback(images, found.Upgrade):
 		return nil
 	}
+
+	// With HA, the peers elect one NameNode, which founds a new Raft group from its image.
 	ns, cluster, err := loadRolledBackNamespace(images, found.Upgrade)
 	if dfs.Is(err, dfs.IncorrectVersion) { // no peer of this release could use its image either
 		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
 	}
 	if err != nil {
-		cfg.Log.Warn("this NameNode cannot use a rollback image; another one must roll the upgrade back", "err", err)
+		cfg.Log.Warn("this NameNode cannot use a rollback image; "+
+			"another one must roll the upgrade back", "err", err)
 	}
+
 	isElected, err := ha.ElectRollbackFounder(ctx, images, *cfg.Group, err == nil)
 	switch {
 	case errors.Is(err, ha.ErrRollbackRefused):
@@ -274,8 +300,10 @@ func RollBackAlone(cfg *Config) error {
 	images := cfg.rollbackImages()
 	found := images.Inspect()
 	if !found.HasImage {
-		return dfs.Errorf(dfs.IllegalState, "namenode: %s has no rollback image", strings.Join(cfg.NameDirs, ", "))
+		return dfs.Errorf(dfs.IllegalState, "namenode: %s has no rollback image",
+			strings.Join(cfg.NameDirs, ", "))
 	}
+
 	ns, cluster, err := loadRolledBackNamespace(images, found.Upgrade)
 	if err != nil {
 		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
@@ -291,6 +319,7 @@ func JoinRollback(ctx context.Context, cfg *Config) (bool, error) {
 	if found.Upgrade == 0 || found.Decided {
 		return false, nil
 	}
+
 	if isRequested, err := ha.IsRollbackRequested(ctx, *cfg.Group, found.Upgrade); !isRequested {
 		return false, err
 	}
@@ -298,12 +327,15 @@ func JoinRollback(ctx context.Context, cfg *Config) (bool, error) {
 	return true, err
 }
 
-func loadRolledBackNamespace(images journal.RollbackImages, upgrade dfs.TxID) (*namespace.State, dfs.ClusterInfo, error) {
+func loadRolledBackNamespace(
+	images journal.RollbackImages, upgrade dfs.TxID,
+) (*namespace.State, dfs.ClusterInfo, error) {
 	ns := namespace.New(namespace.Options{Seed: rand.Uint64()})
 	cluster, err := images.Load(upgrade, func(src dfs.SectionSource) (dfs.Digest, error) {
 		err := ns.Restore(src)
 		return ns.Digest(), err
 	})
+
 	if err == nil {
 		err = ns.FeatureLevel().CheckNotTooOld()
 	}
@@ -319,10 +351,13 @@ func installRolledBackNamespace(cfg *Config, ns *namespace.State, cluster dfs.Cl
 	if cfg.Group != nil {
 		hardState = ha.NewRollbackFounderState(cfg.Group.Name, found)
 	}
-	v := ns.NewCheckpointView()
-	if err := images.RollBack(found.Upgrade, fsimage.Info{Cluster: cluster, TxID: v.TxID(), Digest: v.Digest()}, v.Sections(), hardState); err != nil {
+
+	view := ns.NewCheckpointView()
+	info := fsimage.Info{Cluster: cluster, TxID: view.TxID(), Digest: view.Digest()}
+	if err := images.RollBack(found.Upgrade, info, view.Sections(), hardState); err != nil {
 		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
 	}
+
 	cfg.Log.Warn("rolled the upgrade back; the later images and edits were moved aside",
 		"txid", found.Upgrade, "dirs", journal.ListDiscarded(cfg.FS, cfg.NameDirs))
 	return nil
@@ -332,9 +367,9 @@ func installRolledBackNamespace(cfg *Config, ns *namespace.State, cluster dfs.Cl
 // must run before the keeper starts. A Raft peer and a forgotten option cause no error, so that the
 // cluster stays available.
 func (n *NameNode) checkRollbackDone() error {
-	switch u := n.UpgradeState(); {
-	case !n.cfg.RollBackUpgrade || !u.InProgress():
-	case u.Imported:
+	switch upgrade := n.UpgradeState(); {
+	case !n.cfg.RollBackUpgrade || !upgrade.InProgress():
+	case upgrade.Imported:
 		return dfs.Errorf(dfs.IllegalArgument, "this upgrade began with an import from Hadoop. To roll "+
 			"it back, stop Redoubt and start Hadoop on its own name directories; see the migration guide")
 	case n.IsStandalone() && !n.cfg.rollbackImages().Inspect().OptionUsed:

@@ -58,17 +58,20 @@ func (n *NameNode) PrepareUpgrade(ctx context.Context, c *protocol.Caller) (star
 		return 0, err
 	}
 	defer n.endRequest(r)
-	u, err := n.confirmUpgradeState(ctx)
+
+	upgrade, err := n.confirmUpgradeState(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if u.InProgress() {
-		return u.StartTime, n.saveRollbackImages(ctx)
+	if upgrade.InProgress() {
+		return upgrade.StartTime, n.saveRollbackImages(ctx)
 	}
+
 	leavesSafeMode := n.IsStandalone() && !n.safeMode.IsStartupSafeMode() && !n.safeMode.NeedsForceExit()
 	if n.safeMode.IsOn() && !leavesSafeMode {
 		return 0, n.upgradeSafeModeError("start")
 	}
+
 	if err := n.rollbackImage.forgetLostUpgrades(); err != nil {
 		return 0, err
 	}
@@ -78,6 +81,7 @@ func (n *NameNode) PrepareUpgrade(ctx context.Context, c *protocol.Caller) (star
 	}
 	n.log.Info("rolling upgrade started", "feature_level", n.FeatureLevel(), "user", c.User)
 	r.addAuditEntry(nil, "startRollingUpgrade", "", "", nil)
+
 	if err := n.saveRollbackImages(ctx); err != nil {
 		return 0, err
 	}
@@ -96,18 +100,21 @@ func (n *NameNode) FinalizeUpgrade(ctx context.Context, c *protocol.Caller) (sta
 		return 0, 0, err
 	}
 	defer n.endRequest(r)
-	u, err := n.confirmUpgradeState(ctx)
-	if err != nil || !u.InProgress() {
+
+	upgrade, err := n.confirmUpgradeState(ctx)
+	if err != nil || !upgrade.InProgress() {
 		return 0, 0, err
 	}
 	if n.safeMode.IsOn() {
 		return 0, 0, n.upgradeSafeModeError("finalize")
 	}
+
 	level, oldest, err := n.findCommonFeatureLevel(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
-	if err := n.rollbackImage.giveUp(u.TxID); err != nil {
+
+	if err := n.rollbackImage.giveUp(upgrade.TxID); err != nil {
 		return 0, 0, err
 	}
 	result, err := n.proposeUpgradeStep(ctx, op.Upgrade{Action: op.UpgradeFinalize, Level: level})
@@ -117,13 +124,14 @@ func (n *NameNode) FinalizeUpgrade(ctx context.Context, c *protocol.Caller) (sta
 	if err != nil {
 		return 0, 0, err
 	}
+
 	n.updateLeasesAfterRestorePointOp(ctx, result)
 	n.log.Info("rolling upgrade finalized", "feature_level", n.FeatureLevel(), "user", c.User)
 	if oldest != "" {
 		n.log.Warn("a server with an older release has limited the feature level", "server", oldest)
 	}
 	r.addAuditEntry(nil, "finalizeRollingUpgrade", "", "", nil)
-	return u.StartTime, n.NowMillis(), nil
+	return upgrade.StartTime, n.NowMillis(), nil
 }
 
 // findCommonFeatureLevel returns the highest level that all NameNodes and live DataNodes support.
@@ -141,6 +149,7 @@ func (n *NameNode) findCommonFeatureLevel(ctx context.Context) (level feature.Le
 			level, oldest = peer.Upgrade.MaxLevel, "NameNode "+peer.Name
 		}
 	}
+
 	if level <= n.FeatureLevel() {
 		return level, oldest, nil // the level stays, so an absent NameNode does not matter
 	}
@@ -157,33 +166,38 @@ func (n *NameNode) upgradeSafeModeError(verb string) error {
 	return n.safeMode.NewError("", "Failed to "+verb+" rolling upgrade", n.now())
 }
 
-func (n *NameNode) proposeUpgradeStep(ctx context.Context, o op.Upgrade) (*op.SnapshotResult, error) {
-	o.Time = n.NowMillis()
+func (n *NameNode) proposeUpgradeStep(ctx context.Context, step op.Upgrade) (*op.SnapshotResult, error) {
+	step.Time = n.NowMillis()
 	n.nsMu.RLock()
-	err := n.ns.Precheck(&o)
+	err := n.ns.Precheck(&step)
 	n.nsMu.RUnlock()
 	if err != nil {
 		return nil, err
 	}
-	result, err := n.Propose(ctx, &o)
+
+	result, err := n.Propose(ctx, &step)
 	if err != nil {
 		return nil, err
 	}
-	r, ok := result.(*op.SnapshotResult)
+	applied, ok := result.(*op.SnapshotResult)
 	if !ok {
 		return nil, unexpectedResultError("rollingUpgrade")
 	}
-	if r.Pending {
+
+	if applied.Pending {
 		n.wakeDeletedInodeCleanup()
 	}
-	return r, nil
+	return applied, nil
 }
 
 // UpgradeStatus returns what the other NameNodes need to know about this one for an upgrade.
 func (n *NameNode) UpgradeStatus() ha.UpgradeStatus {
 	return ha.UpgradeStatus{
-		MaxLevel: n.cfg.MaxFeatureLevel, Release: version.String(), Ended: n.rollbackImage.status.Load().ended,
-		SavingImage: n.IsSavingRollbackImage(), LacksImage: n.rollbackImage.lacksImage(),
+		MaxLevel:    n.cfg.MaxFeatureLevel,
+		Release:     version.String(),
+		Ended:       n.rollbackImage.status.Load().ended,
+		SavingImage: n.IsSavingRollbackImage(),
+		LacksImage:  n.rollbackImage.lacksImage(),
 	}
 }
 
@@ -200,6 +214,7 @@ func (n *NameNode) saveRollbackImages(ctx context.Context) error {
 		return dfs.Errorf(dfs.Other, "The upgrade has begun, but cannot be rolled back. Repair the name "+
 			"directories, and prepare again. Cause: %v", err)
 	}
+
 	upgrade := n.UpgradeState().TxID
 	isBehind := func(peer ha.Member) bool {
 		return peer.Err == nil && (peer.Applied < upgrade || peer.Upgrade.SavingImage)
