@@ -17,22 +17,24 @@ import (
 // countCompleteBlocksLocked returns the number of complete file blocks. Only the last two blocks of
 // an open file can be incomplete. Deleted blocks count as complete until they are freed.
 func (n *NameNode) countCompleteBlocksLocked() int64 {
-	return n.ns.Counts().Blocks - n.safeMode.IncompleteBlockCount(n.ns.LastAppliedTxID(), func() (count int64) {
+	countIncomplete := func() (count int64) {
 		var after dfs.InodeID
 		size := batchsize.Limit(openFilesPageSize)
 		for page := n.ns.ListOpenFiles(after, size); len(page) > 0; page = n.ns.ListOpenFiles(after, size) {
-			for _, f := range page {
-				after = f.ID
-				if b, ok := n.ns.PenultimateBlock(f.ID); ok && b.State != protocol.BlockCompleted {
+			for _, file := range page {
+				after = file.ID
+				if b, ok := n.ns.PenultimateBlock(file.ID); ok && b.State != protocol.BlockCompleted {
 					count++
 				}
-				if b, ok := n.ns.LastBlock(f.ID); ok && b.State != protocol.BlockCompleted {
+				if b, ok := n.ns.LastBlock(file.ID); ok && b.State != protocol.BlockCompleted {
 					count++
 				}
 			}
 		}
 		return count
-	})
+	}
+
+	return n.ns.Counts().Blocks - n.safeMode.IncompleteBlockCount(n.ns.LastAppliedTxID(), countIncomplete)
 }
 
 // leaveStartupSafeModeIfReady leaves startup safe mode once enough blocks and DataNodes have been
@@ -41,30 +43,41 @@ func (n *NameNode) leaveStartupSafeModeIfReady() {
 	if !n.safeMode.IsOn() && !n.safeMode.IsExtended() {
 		return
 	}
+
 	// Count first, so that the fence has seen every report that counts.
 	live, reported := n.blocks.LiveNodeSet()
 	isBehind := n.HasUnappliedLogTail()
 	n.fence.KeepSafeModeIfDiverged()
+
 	now := n.now()
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	expected := n.loadRecordedDataNodesLocked()
 	safe, _ := n.blocks.SafeModeCounts()
-	startup := n.safeMode.IsStartupSafeMode()
+	wasStarting := n.safeMode.IsStartupSafeMode()
 	total := n.ns.Counts().Blocks
-	if startup { // this visits all open files
+	if wasStarting { // this visits all open files
 		total = n.countCompleteBlocksLocked()
 	}
+
 	n.safeMode.LeaveIfThresholdsMet(safemode.Counts{
-		Safe: safe, Total: total, Live: live.Count, HasOtherActive: n.HasOtherLeader(),
-		Reported: reported, Expected: expected.Count, AreLiveExpected: live == expected, IsBehind: isBehind,
+		Safe:            safe,
+		Total:           total,
+		Live:            live.Count,
+		HasOtherActive:  n.HasOtherLeader(),
+		Reported:        reported,
+		Expected:        expected.Count,
+		AreLiveExpected: live == expected,
+		IsBehind:        isBehind,
 	}, now)
+
 	if !n.safeMode.DelaysRepairs() {
 		n.blocks.EndRepairDelay()
 	}
-	if startup && !n.safeMode.IsStartupSafeMode() {
+	if wasStarting && !n.safeMode.IsStartupSafeMode() {
 		n.log.Info("safe mode is off: enough blocks are reported",
-			"blocks", safe, "of", total, "datanodes", live.Count, "after", now.Sub(n.started).Round(time.Millisecond))
+			"blocks", safe, "of", total, "datanodes", live.Count,
+			"after", now.Sub(n.started).Round(time.Millisecond))
 		n.blocks.SetStartupMode(now, false)
 		n.wakePeriodicTasks()
 	}
@@ -91,6 +104,7 @@ func (n *NameNode) findDataNodesToRecord() (live blockmanager.NodeSet, ok bool) 
 	if !n.cfg.SafeMode.IsAdaptive() || n.safeMode.DelaysRepairs() {
 		return live, false
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	live, _ = n.blocks.LiveNodeSet()
@@ -109,10 +123,11 @@ func (n *NameNode) recordLiveDataNodes(ctx context.Context) {
 func (n *NameNode) IsFinishingStartup() bool {
 	n.leaveStartupSafeModeIfReady()
 	if n.safeMode.IsOn() {
-		f := n.safeMode.ForecastEnd()
+		forecast := n.safeMode.ForecastEnd()
 		_, live := n.blocks.SafeModeCounts()
-		return live > 0 && f.MayEndSoon && !f.End.IsZero()
+		return live > 0 && forecast.MayEndSoon && !forecast.End.IsZero()
 	}
+
 	_, ok := n.findDataNodesToRecord()
 	return ok && n.CheckActive() == nil
 }
@@ -126,8 +141,10 @@ func (n *NameNode) IsStarting() bool {
 	if !n.safeMode.IsOn() || n.CheckActive() != nil {
 		return false
 	}
-	f := n.safeMode.ForecastEnd()
-	return f.MayEndSoon && (!f.End.IsZero() || n.now().Sub(n.active.activeSince()) < reportGracePeriod)
+
+	forecast := n.safeMode.ForecastEnd()
+	return forecast.MayEndSoon &&
+		(!forecast.End.IsZero() || n.now().Sub(n.active.activeSince()) < reportGracePeriod)
 }
 
 // AwaitStartup waits while IsStarting is true, for at most safemode.MaxCallWait. Front ends call it
@@ -136,19 +153,21 @@ func (n *NameNode) AwaitStartup(ctx context.Context) {
 	if !n.IsStarting() {
 		return
 	}
+
 	fairqueue.StepAside(ctx)
 	deadline := n.now().Add(safemode.MaxCallWait)
 	for n.now().Before(deadline) {
-		f := n.safeMode.ForecastEnd()
+		forecast := n.safeMode.ForecastEnd()
 		if !n.IsStarting() {
 			return
 		}
-		if f.End.IsZero() || f.End.After(deadline) {
-			f.End = deadline
+		if forecast.End.IsZero() || forecast.End.After(deadline) {
+			forecast.End = deadline
 		}
+
 		select {
-		case <-f.Changed:
-		case <-time.After(f.End.Sub(n.now())):
+		case <-forecast.Changed:
+		case <-time.After(forecast.End.Sub(n.now())):
 			n.leaveStartupSafeModeIfReady()
 		case <-n.active.becameStandbyChan():
 			return
@@ -163,16 +182,22 @@ func (n *NameNode) SetSafeMode(ctx context.Context, c *protocol.Caller, action d
 	if action == dfs.SafeModeGet {
 		return n.safeMode.IsOn(), nil
 	}
-	cmd := map[dfs.SafeModeAction]string{dfs.SafeModeEnter: "safemode_enter", dfs.SafeModeLeave: "safemode_leave",
-		dfs.SafeModeForceExit: "safemode_force_exit"}[action]
+
+	cmd := map[dfs.SafeModeAction]string{
+		dfs.SafeModeEnter:     "safemode_enter",
+		dfs.SafeModeLeave:     "safemode_leave",
+		dfs.SafeModeForceExit: "safemode_force_exit",
+	}[action]
 	if cmd == "" {
 		return false, dfs.Errorf(dfs.IllegalArgument, "unexpected safe mode action %d", action)
 	}
+
 	r, err := n.beginSuperuserRequest(c, cmd)
 	if err != nil {
 		return false, err
 	}
 	defer n.endRequest(r)
+
 	if action == dfs.SafeModeEnter {
 		n.safeMode.Enter()
 		n.blocks.SetRepairsPaused(true)
@@ -189,27 +214,33 @@ func (n *NameNode) SetSafeMode(ctx context.Context, c *protocol.Caller, action d
 func (n *NameNode) leaveSafeMode(ctx context.Context, r *request, force bool) error {
 	needsForce := n.safeMode.NeedsForceExit()
 	if needsForce && !force {
-		n.log.Error("safe mode can only be left with forceExit", "reason", n.safeMode.StatusMessage(r.now), "user", r.who.User)
+		n.log.Error("safe mode can only be left with forceExit",
+			"reason", n.safeMode.StatusMessage(r.now), "user", r.who.User)
 		return nil
 	}
+
 	// A DataNode that registers late shows a divergence without turning safe mode on.
-	if needsForce || (force && n.CheckActive() == nil && len(n.fence.DivergenceWarnings()) > 0) {
+	needsTakeover := needsForce || (force && n.CheckActive() == nil && len(n.fence.DivergenceWarnings()) > 0)
+	if needsTakeover {
 		if err := n.fence.ForceTakeover(ctx); err != nil {
 			return err
 		}
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	if !n.safeMode.IsOn() {
 		return nil
 	}
-	startup := n.safeMode.IsStartupSafeMode()
+
+	wasStarting := n.safeMode.IsStartupSafeMode()
 	n.safeMode.Leave()
 	n.blocks.EndRepairDelay()
 	n.blocks.SetRepairsPaused(false)
-	if startup {
+	if wasStarting {
 		n.blocks.SetStartupMode(r.now, false)
 	}
+
 	n.wakePeriodicTasks()
 	n.log.Info("safe mode is off: left manually", "user", r.who.User)
 	return nil

@@ -35,22 +35,29 @@ const spareBlockCount = 4096
 func (n *NameNode) ReserveSmallFile(
 	ctx context.Context, c *protocol.Caller, req *protocol.SmallFileRequest,
 ) (*dfs.LocatedBlock, error) {
-	if len(req.Path) > dfs.MaxPathLength { // a reservation keeps the path as it was sent, with any extra slashes
+	// A reservation keeps the path as it was sent, with any extra slashes.
+	if len(req.Path) > dfs.MaxPathLength {
 		return nil, nil
 	}
+
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	var targets []protocol.Target
 	r.retryID = protocol.CallID{} // a retry reserves another block
 	_, err = n.prepareEditOp(r, opCreate, req.Path, func(r *request) (op.Op, error) {
-		if o, policy := r.prepareSmallFileLocked(req); o != nil {
+		if edit, policy := r.prepareSmallFileLocked(req); edit != nil {
 			targets = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
 				MinCount: int(n.cfg.Files.MinReplication),
-				Count:    int(o.Replication), Size: o.BlockSize, Policy: policy,
-				Writer: r.clientAddrForPlacement(0), Exclude: req.Exclude, Favored: req.Favored,
+				Count:    int(edit.Replication),
+				Size:     edit.BlockSize,
+				Policy:   policy,
+				Writer:   r.clientAddrForPlacement(0),
+				Exclude:  req.Exclude,
+				Favored:  req.Favored,
 			})
 		}
 		return nil, nil
@@ -58,21 +65,29 @@ func (n *NameNode) ReserveSmallFile(
 	if err != nil || len(targets) < int(n.cfg.Files.MinReplication) {
 		return nil, nil
 	}
-	b, err := n.takeSpareBlock(ctx)
+
+	block, err := n.takeSpareBlock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	res := blockmanager.Reservation{
-		Block: b, User: r.who.User, File: req.CreateRequest, Expires: n.now().Add(n.cfg.Leases.Soft),
+	reservation := blockmanager.Reservation{
+		Block:   block,
+		User:    r.who.User,
+		File:    req.CreateRequest,
+		Expires: n.now().Add(n.cfg.Leases.Soft),
 	}
-	res.Block.Length = req.Length
+	reservation.Block.Length = req.Length
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	if !n.blocks.ReserveBlock(res, targets) {
+	if !n.blocks.ReserveBlock(reservation, targets) {
 		return nil, nil
 	}
+
 	located := &dfs.LocatedBlock{
-		Block: b, PoolID: n.cluster.PoolID, Locs: n.blocks.TargetsToLocations(targets),
+		Block:  block,
+		PoolID: n.cluster.PoolID,
+		Locs:   n.blocks.TargetsToLocations(targets),
 	}
 	if len(req.Favored) > 0 { // a writer whose pipeline hangs asks for its members again
 		n.blocks.MarkIsolatedMembers(r.now, located.Locs)
@@ -87,45 +102,50 @@ func (r *request) prepareSmallFileLocked(req *protocol.SmallFileRequest) (*op.Cr
 	if req.Length > datatransfer.MaxSmallBlock {
 		return nil, 0
 	}
+
 	policy, err := n.validateCreateRequest(&req.CreateRequest)
 	if err != nil {
 		return nil, 0
 	}
-	o, err := r.newCreateOpLocked(&req.CreateRequest, policy)
-	if err != nil || !n.hasRoomForObjectsLocked(len(o.Names)+1) {
+	edit, err := r.newCreateOpLocked(&req.CreateRequest, policy)
+	if err != nil || !n.hasRoomForObjectsLocked(len(edit.Names)+1) {
 		return nil, 0
 	}
+
 	// The shell's put -f must be allowed to delete the old file, which a sticky bit can forbid.
 	if old := r.walk.Last(); old != nil && r.walk.Parent().Mode&dfs.Sticky != 0 {
 		return nil, 0
 	}
-	policy = cmp.Or(o.Policy, n.ns.EffectiveStoragePolicy(o.Parent))
-	if dfs.ParityGroupSize(policy) > 0 || n.ns.PrecheckCreateWithBlock(o, req.Length) != nil {
+
+	policy = cmp.Or(edit.Policy, n.ns.EffectiveStoragePolicy(edit.Parent))
+	if dfs.ParityGroupSize(policy) > 0 || n.ns.PrecheckCreateWithBlock(edit, req.Length) != nil {
 		return nil, 0
 	}
-	return o, policy
+	return edit, policy
 }
 
 // takeSpareBlock returns an unused block ID and generation stamp that the edit log has issued.
 func (n *NameNode) takeSpareBlock(ctx context.Context) (dfs.Block, error) {
 	spare := <-n.active.spareBlocks
 	defer func() { n.active.spareBlocks <- spare }()
+
 	n.nsMu.RLock()
 	epoch := n.ns.CurrentEpoch()
 	n.nsMu.RUnlock()
 	if spare.Count == 0 || uint64(spare.First.ID) < epoch.FirstBlock {
-		o := &op.ReserveBlocks{Head: op.Head{Time: n.NowMillis()}, Count: spareBlockCount}
-		result, err := n.Propose(ctx, o)
+		edit := &op.ReserveBlocks{Head: op.Head{Time: n.NowMillis()}, Count: spareBlockCount}
+		result, err := n.Propose(ctx, edit)
 		if err != nil {
 			return dfs.Block{}, err
 		}
 		spare = result.(op.BlockRange)
 	}
-	b := spare.First
+
+	block := spare.First
 	spare.First.ID++
 	spare.First.GenStamp++
 	spare.Count--
-	return b, nil
+	return block, nil
 }
 
 // CommitSmallFile creates a closed file from the block that ReserveSmallFile returned for the same
@@ -139,35 +159,24 @@ func (n *NameNode) CommitSmallFile(
 		return false, err
 	}
 	defer n.endRequest(r)
-	_, err = n.waitForReplicas(ctx, func() (bool, error) {
-		b, ok := r.findReservedBlockLocked(req)
-		return !ok || n.hasMinReplicationLocked([]dfs.Block{b}), nil
-	}, func() []dfs.Block { return []dfs.Block{{ID: req.Block}} })
-	if err != nil {
+
+	isReplicated := func() (bool, error) {
+		block, ok := r.findReservedBlockLocked(req)
+		return !ok || n.hasMinReplicationLocked([]dfs.Block{block}), nil
+	}
+	awaitedBlocks := func() []dfs.Block { return []dfs.Block{{ID: req.Block}} }
+	if _, err := n.waitForReplicas(ctx, isReplicated, awaitedBlocks); err != nil {
 		return false, err
 	}
+
 	claimed := false
-	prepare := func(r *request) (op.Op, error) {
-		b, ok := r.findReservedBlockLocked(req)
-		if !ok {
-			return nil, nil
-		}
-		claimed = claimed || n.blocks.ClaimReservation(b.ID)
-		if !claimed {
-			return nil, dfs.Errorf(dfs.Retriable,
-				"An earlier attempt to create %s has not ended yet. Try again.", req.Path)
-		}
-		o, _ := r.prepareSmallFileLocked(req)
-		outdated := uint64(b.ID) < n.ns.CurrentEpoch().FirstBlock
-		if o == nil || outdated || !n.hasMinReplicationLocked([]dfs.Block{b}) {
-			return nil, nil
-		}
-		return &op.CreateClosed{Create: *o, Block: b}, nil
-	}
-	result, err := n.mutateNamespace(ctx, r, opCommitSmallFile, req.Path, prepare)
+	result, err := n.mutateNamespace(ctx, r, opCommitSmallFile, req.Path, func(r *request) (op.Op, error) {
+		return r.prepareCommitSmallFileLocked(req, &claimed)
+	})
 	if claimed {
 		n.blocks.AbandonReservation(req.Block)
 	}
+
 	created, ok := result.(*op.CreateResult)
 	if err != nil || !ok {
 		return false, err
@@ -176,11 +185,35 @@ func (n *NameNode) CommitSmallFile(
 	return true, nil
 }
 
+// prepareCommitSmallFileLocked claims the request's reservation and returns the edit that creates
+// the closed file, or no edit to decline the request. *claimed records that this call holds the
+// claim, which it keeps when it is prepared again after a conflict.
+func (r *request) prepareCommitSmallFileLocked(req *protocol.SmallFileRequest, claimed *bool) (op.Op, error) {
+	n := r.n
+	block, ok := r.findReservedBlockLocked(req)
+	if !ok {
+		return nil, nil
+	}
+
+	*claimed = *claimed || n.blocks.ClaimReservation(block.ID)
+	if !*claimed {
+		return nil, dfs.Errorf(dfs.Retriable,
+			"An earlier attempt to create %s has not ended yet. Try again.", req.Path)
+	}
+
+	create, _ := r.prepareSmallFileLocked(req)
+	isOutdated := uint64(block.ID) < n.ns.CurrentEpoch().FirstBlock
+	if create == nil || isOutdated || !n.hasMinReplicationLocked([]dfs.Block{block}) {
+		return nil, nil
+	}
+	return &op.CreateClosed{Create: *create, Block: block}, nil
+}
+
 // findReservedBlockLocked returns the request's block, if the caller reserved it for that request.
 func (r *request) findReservedBlockLocked(req *protocol.SmallFileRequest) (dfs.Block, bool) {
-	res, ok := r.n.blocks.LookupReservation(req.Block)
-	return res.Block,
-		ok && res.User == r.who.User && res.File == req.CreateRequest && res.Block.Length == req.Length
+	reservation, ok := r.n.blocks.LookupReservation(req.Block)
+	isSameFile := reservation.File == req.CreateRequest && reservation.Block.Length == req.Length
+	return reservation.Block, ok && reservation.User == r.who.User && isSameFile
 }
 
 // releaseAbandonedBlocks deletes the reserved blocks that will never be part of a file.
@@ -189,11 +222,13 @@ func (n *NameNode) releaseAbandonedBlocks(ctx context.Context) {
 	if len(abandoned) == 0 || n.safeMode.IsOn() {
 		return
 	}
+
 	// A commit that returned an error may still be applied, but not after a later edit.
 	if _, err := n.Propose(ctx, &op.ReserveBlocks{Head: op.Head{Time: n.NowMillis()}}); err != nil {
 		n.log.Warn("cannot release reserved blocks yet", "err", err)
 		return
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	n.blocks.ReleaseReservations(abandoned)
@@ -222,14 +257,15 @@ func (n *NameNode) retainsUncommittedBlock(id dfs.BlockID) bool {
 // releaseUncommittedBlocksIfDue ends the retention, which starts when the NameNode is first active
 // and out of safe mode.
 func (n *NameNode) releaseUncommittedBlocksIfDue() {
-	u := &n.uncommitted
+	retention := &n.uncommitted
 	if n.safeMode.IsOn() {
 		return
 	}
-	if u.start.IsZero() {
-		u.start = n.now()
+
+	if retention.start.IsZero() {
+		retention.start = n.now()
 	}
-	if n.now().Sub(u.start) >= n.cfg.Files.UncommittedRetention && !u.ended.Swap(true) {
+	if n.now().Sub(retention.start) >= n.cfg.Files.UncommittedRetention && !retention.ended.Swap(true) {
 		n.blocks.RecheckUnknownBlocks()
 	}
 }

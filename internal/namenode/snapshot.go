@@ -30,15 +30,18 @@ type SnapshotConfig struct {
 const maxSnapshots = 65536
 
 // errReadOnlySnapshot is HDFS's error for a mutation below .snapshot.
-var errReadOnlySnapshot = &dfs.Error{Kind: dfs.SnapshotAccess, Msg: "Modification on a read-only snapshot is disallowed"}
+var errReadOnlySnapshot = &dfs.Error{
+	Kind: dfs.SnapshotAccess,
+	Msg:  "Modification on a read-only snapshot is disallowed",
+}
 
 // AllowSnapshot makes a directory snapshottable. It requires superuser privilege.
 func (n *NameNode) AllowSnapshot(ctx context.Context, c *protocol.Caller, path string) error {
-	o := &op.DirSnapshot{Action: op.SnapshotAllow}
+	edit := &op.DirSnapshot{Action: op.SnapshotAllow}
 	if n.cfg.Files.Snapshots.Nested {
-		o.Flags = op.SnapshotNested
+		edit.Flags = op.SnapshotNested
 	}
-	return n.setSnapshottable(ctx, c, opAllowSnapshot, path, o)
+	return n.setSnapshottable(ctx, c, opAllowSnapshot, path, edit)
 }
 
 // DisallowSnapshot makes a directory non-snapshottable. The directory must have no snapshots. It is
@@ -47,11 +50,13 @@ func (n *NameNode) DisallowSnapshot(ctx context.Context, c *protocol.Caller, pat
 	return n.setSnapshottable(ctx, c, opDisallowSnapshot, path, &op.DirSnapshot{Action: op.SnapshotDisallow})
 }
 
-func (n *NameNode) setSnapshottable(ctx context.Context, c *protocol.Caller, call operation, path string, o *op.DirSnapshot) error {
+func (n *NameNode) setSnapshottable(
+	ctx context.Context, c *protocol.Caller, call operation, path string, edit *op.DirSnapshot,
+) error {
 	if err := n.CheckSuperuser(c, call.name); err != nil {
 		return err
 	}
-	_, err := n.commitSnapshotEdit(ctx, c, call, path, "", o, nil)
+	_, err := n.commitSnapshotEdit(ctx, c, call, path, "", edit, nil)
 	return err
 }
 
@@ -61,33 +66,39 @@ func (n *NameNode) CreateSnapshot(ctx context.Context, c *protocol.Caller, path,
 	if name == "" {
 		name = time.Now().Format("s20060102-150405.000")
 	}
-	o := &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}
+	edit := &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}
 	if n.cfg.Files.Snapshots.CaptureOpenFiles {
-		o.Flags = op.SnapshotCaptureOpenFiles
+		edit.Flags = op.SnapshotCaptureOpenFiles
 	}
-	made, err := n.commitSnapshotEdit(ctx, c, opCreateSnapshot, path, snapshotPath(path, name), o, func(dir *namespace.Inode) error {
-		if strings.ContainsAny(name, ":/") || name == "." || name == ".." || name == ".snapshot" || name == reservedName {
-			return &dfs.Error{Kind: dfs.InvalidPath, Path: path, Msg: "Invalid path name Invalid snapshot name: " + name}
+
+	check := func(dir *namespace.Inode) error {
+		isReserved := name == "." || name == ".." || name == ".snapshot" || name == reservedName
+		if strings.ContainsAny(name, ":/") || isReserved {
+			return &dfs.Error{
+				Kind: dfs.InvalidPath,
+				Path: path,
+				Msg:  "Invalid path name Invalid snapshot name: " + name,
+			}
 		}
 		if err := n.checkSnapshotName(path, name); err != nil {
 			return err
 		}
 		return n.checkSnapshotLimitsLocked(dir.ID)
-	})
-	return snapshotPath(path, made), err
+	}
+	created, err := n.commitSnapshotEdit(ctx, c, opCreateSnapshot, path, snapshotPath(path, name), edit, check)
+	return snapshotPath(path, created), err
 }
 
 // DeleteSnapshot deletes a snapshot and frees the data that nothing else refers to.
 func (n *NameNode) DeleteSnapshot(ctx context.Context, c *protocol.Caller, path, name string) error {
-	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
-	_, err := n.commitSnapshotEdit(ctx, c, opDeleteSnapshot, path, snapshotPath(path, name), o, nil)
+	edit := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
+	_, err := n.commitSnapshotEdit(ctx, c, opDeleteSnapshot, path, snapshotPath(path, name), edit, nil)
 	return err
 }
 
 // RenameSnapshot renames a snapshot of the directory at path.
 func (n *NameNode) RenameSnapshot(ctx context.Context, c *protocol.Caller, path, from, to string) error {
-	o := &op.DirSnapshot{Action: op.SnapshotRename, Name: from, NewName: to}
-	_, err := n.commitSnapshotEdit(ctx, c, opRenameSnapshot, path, snapshotPath(path, to), o, func(*namespace.Inode) error {
+	check := func(*namespace.Inode) error {
 		switch {
 		case strings.Contains(to, "/"):
 			return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: `Snapshot name cannot contain "/"`}
@@ -95,7 +106,10 @@ func (n *NameNode) RenameSnapshot(ctx context.Context, c *protocol.Caller, path,
 			return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: `".snapshot" is a reserved name.`}
 		}
 		return n.checkSnapshotName(path, to)
-	})
+	}
+
+	edit := &op.DirSnapshot{Action: op.SnapshotRename, Name: from, NewName: to}
+	_, err := n.commitSnapshotEdit(ctx, c, opRenameSnapshot, path, snapshotPath(path, to), edit, check)
 	return err
 }
 
@@ -105,28 +119,32 @@ func snapshotPath(dir, name string) string {
 
 // checkSnapshotName checks a snapshot name against the path component length limit.
 func (n *NameNode) checkSnapshotName(path, name string) error {
-	if most := n.cfg.Files.MaxComponent; len(name) > most {
-		return &dfs.Error{Kind: dfs.ComponentTooLong, Path: path, Msg: "The maximum path component name limit of " + name +
-			" in directory " + path + " is exceeded: limit=" + strconv.Itoa(most) + " length=" + strconv.Itoa(len(name))}
+	if limit := n.cfg.Files.MaxComponent; len(name) > limit {
+		return &dfs.Error{
+			Kind: dfs.ComponentTooLong,
+			Path: path,
+			Msg: "The maximum path component name limit of " + name + " in directory " + path +
+				" is exceeded: limit=" + strconv.Itoa(limit) + " length=" + strconv.Itoa(len(name)),
+		}
 	}
 	return nil
 }
 
 // checkSnapshotLimitsLocked fails if another snapshot would exceed the directory or total limit.
 func (n *NameNode) checkSnapshotLimitsLocked(dir dfs.InodeID) error {
-	total := int(n.ns.Counts().Snapshots)
-	for _, l := range []struct {
+	scopes := []struct {
 		have, limit int
 		what        string
-	}{{total, n.cfg.Files.Snapshots.MaxTotal, "file system"}, {n.ns.SnapshotCount(dir), n.cfg.Files.Snapshots.MaxPerDir, "per directory"}} {
-		if l.have >= l.limit {
-			return dfs.Errorf(
-				dfs.Snapshot,
+	}{
+		{int(n.ns.Counts().Snapshots), n.cfg.Files.Snapshots.MaxTotal, "file system"},
+		{n.ns.SnapshotCount(dir), n.cfg.Files.Snapshots.MaxPerDir, "per directory"},
+	}
+
+	for _, scope := range scopes {
+		if scope.have >= scope.limit {
+			return dfs.Errorf(dfs.Snapshot,
 				"Failed to create snapshot: there are already %d snapshot(s) and the %s snapshot limit is %d",
-				l.have,
-				l.what,
-				l.limit,
-			)
+				scope.have, scope.what, scope.limit)
 		}
 	}
 	return nil
@@ -139,7 +157,7 @@ func (n *NameNode) commitSnapshotEdit(
 	c *protocol.Caller,
 	call operation,
 	path, dst string,
-	o *op.DirSnapshot,
+	template *op.DirSnapshot,
 	check func(*namespace.Inode) error,
 ) (name string, err error) {
 	r, err := n.beginRequest(c)
@@ -147,48 +165,64 @@ func (n *NameNode) commitSnapshotEdit(
 		return "", err
 	}
 	defer n.endRequest(r)
+
 	result, err := n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, error) {
-		// HDFS reports a file among the ancestors differently in the superuser's two calls.
-		access := permission.RequiredAccess{Owner: true, Create: o.Action == op.SnapshotAllow || o.Action == op.SnapshotDisallow}
-		if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
-			return nil, err
-		}
-		dir := r.walk.Last()
-		if dir == nil {
-			return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Directory does not exist: " + path}
-		}
-		if check != nil {
-			if err := check(dir); err != nil {
-				return nil, err
-			}
-		}
-		next := *o
-		next.Head, next.Dir = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), dir.ID
-		return &next, nil
+		return r.prepareSnapshotEditLocked(path, template, check)
 	})
 	r.addAuditEntry(err, call.name, path, dst, nil)
-	d, _ := result.(*op.SnapshotResult)
-	if err != nil || d == nil {
+	applied, _ := result.(*op.SnapshotResult)
+	if err != nil || applied == nil {
 		return "", err
 	}
-	if d.Pending {
+
+	if applied.Pending {
 		n.wakeDeletedInodeCleanup()
 	}
-	return d.Name, nil
+	return applied.Name, nil
+}
+
+// prepareSnapshotEditLocked authorizes a snapshot edit, and returns a copy of template for the
+// directory at path.
+func (r *request) prepareSnapshotEditLocked(
+	path string, template *op.DirSnapshot, check func(*namespace.Inode) error,
+) (op.Op, error) {
+	// HDFS reports a file among the ancestors differently in the superuser's two calls.
+	isSuperuserCall := template.Action == op.SnapshotAllow || template.Action == op.SnapshotDisallow
+	access := permission.RequiredAccess{Owner: true, Create: isSuperuserCall}
+	if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
+		return nil, err
+	}
+
+	dir := r.walk.Last()
+	if dir == nil {
+		return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Directory does not exist: " + path}
+	}
+	if check != nil {
+		if err := check(dir); err != nil {
+			return nil, err
+		}
+	}
+
+	edit := *template
+	edit.Head = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes)))
+	edit.Dir = dir.ID
+	return &edit, nil
 }
 
 // SnapshottableDirs returns the caller's snapshottable directories, or all for a superuser. As in
-// HDFS, the list is nil only if nobody has any.
+// HDFS, the list is nil only if no user has any.
 func (n *NameNode) SnapshottableDirs(c *protocol.Caller) ([]dfs.SnapshottableDir, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	owner := r.who.User
 	if r.who.IsSuperuser {
 		owner = ""
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	list := n.ns.SnapshottableDirs(owner)
@@ -198,6 +232,7 @@ func (n *NameNode) SnapshottableDirs(c *protocol.Caller) ([]dfs.SnapshottableDir
 	for i := range list {
 		list[i].Quota = n.cfg.Files.Snapshots.MaxPerDir
 	}
+
 	r.addAuditEntry(nil, "listSnapshottableDirectory", "", "", nil)
 	return list, nil
 }
@@ -205,16 +240,22 @@ func (n *NameNode) SnapshottableDirs(c *protocol.Caller) ([]dfs.SnapshottableDir
 // SnapshotListing lists the snapshots of a directory.
 func (n *NameNode) SnapshotListing(c *protocol.Caller, path string) (list []dfs.DirSnapshot, err error) {
 	access := permission.RequiredAccess{Target: dfs.Read, Create: true}
-	err = n.withInodeUnderReadLock(c, "ListSnapshot", path, access, func(_ *request, dir *namespace.Inode) error {
+	readSnapshots := func(_ *request, dir *namespace.Inode) error {
 		if !dir.IsDir() {
 			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
 		}
 		if !n.ns.IsSnapshottable(dir.ID) {
-			return &dfs.Error{Kind: dfs.Snapshot, Path: path, Msg: "Directory is not a snapshottable directory: " + path}
+			return &dfs.Error{
+				Kind: dfs.Snapshot,
+				Path: path,
+				Msg:  "Directory is not a snapshottable directory: " + path,
+			}
 		}
 		list = n.ns.Snapshots(dir.ID)
 		return checkRepeatedPath(path, len(list))
-	})
+	}
+
+	err = n.withInodeUnderReadLock(c, "ListSnapshot", path, access, readSnapshots)
 	if dfs.Is(err, dfs.NotFound) {
 		err = &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Directory does not exist: " + path}
 	}

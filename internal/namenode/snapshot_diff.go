@@ -16,35 +16,49 @@ import (
 // SnapshotDiff returns the differences below path between two snapshots of that directory or of an
 // ancestor. An empty snapshot name means the current state; changes during the call may then be
 // reported or not.
-func (n *NameNode) SnapshotDiff(ctx context.Context, c *protocol.Caller, path, from, to string) (d *protocol.SnapshotDiff, err error) {
+func (n *NameNode) SnapshotDiff(
+	ctx context.Context, c *protocol.Caller, path, from, to string,
+) (diff *protocol.SnapshotDiff, err error) {
 	read := n.beginLongRead(ctx, c.User)
 	defer read.end()
-	err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{}, func(r *request, dir *namespace.Inode) error {
+
+	computeDiff := func(r *request, dir *namespace.Inode) error {
 		if !dir.IsDir() {
 			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
 		}
 		if n.cfg.Files.Snapshots.DiffRootOnly && !n.ns.IsSnapshottable(dir.ID) {
-			return &dfs.Error{Kind: dfs.Snapshot, Path: path, Msg: "Directory is not a snapshottable directory: " + path}
+			return &dfs.Error{
+				Kind: dfs.Snapshot,
+				Path: path,
+				Msg:  "Directory is not a snapshottable directory: " + path,
+			}
 		}
+
 		// A diff reveals the entries of every directory of the two trees that it compares.
 		for _, snapshot := range []string{from, to} {
-			err := n.ns.ResolvePath(&r.dstWalk, slices.Concat(r.walk.Names, []string{".snapshot", snapshot}))
+			names := slices.Concat(r.walk.Names, []string{".snapshot", snapshot})
+			err := n.ns.ResolvePath(&r.dstWalk, names)
 			if err := r.checkTraverseLocked(&r.dstWalk, err, false); err != nil {
 				return err
 			}
+
 			tree := r.lookupInSnapshotLocked(snapshot)
 			if tree == 0 || r.who.IsSuperuser {
 				continue
 			}
-			check := namespace.StartSubtreeCheck(tree, namespace.SubtreeRules{CheckDir: r.who.DirCheck(dfs.Read)})
+			rules := namespace.SubtreeRules{CheckDir: r.who.DirCheck(dfs.Read)}
+			check := namespace.StartSubtreeCheck(tree, rules)
 			if err := cmp.Or(read.finishWalkLocked(n.ns, check.CheckMoreInodes), check.Err()); err != nil {
 				return err
 			}
 		}
-		d, err = n.ns.SnapshotDiff(dir.ID, from, to, read.pauseDiffLocked)
+
+		diff, err = n.ns.SnapshotDiff(dir.ID, from, to, read.pauseDiffLocked)
 		return err
-	})
-	return d, err
+	}
+
+	err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{}, computeDiff)
+	return diff, err
 }
 
 // lookupInSnapshotLocked returns the ID that the resolved directory has in a snapshot, or 0 if it
@@ -58,21 +72,26 @@ func (r *request) lookupInSnapshotLocked(snapshot string) dfs.InodeID {
 
 // SnapshotDiffPage returns the page of SnapshotDiff that starts at the given change. Only the first
 // page computes the diff. The startPath of HDFS's cursor is not needed.
-func (n *NameNode) SnapshotDiffPage(ctx context.Context, c *protocol.Caller, path, from, to, _ string, index int) (*dfs.SnapshotDiffPage, error) {
+func (n *NameNode) SnapshotDiffPage(
+	ctx context.Context, c *protocol.Caller, path, from, to, _ string, index int,
+) (*dfs.SnapshotDiffPage, error) {
 	key := pagedDiffKey{c.User, path, from, to}
-	d := n.pagedDiffs.take(key)
+	diff := n.pagedDiffs.take(key)
 	var err error
-	if d == nil || index <= 0 {
-		d, err = n.SnapshotDiff(ctx, c, path, from, to)
+	if diff == nil || index <= 0 {
+		diff, err = n.SnapshotDiff(ctx, c, path, from, to)
 	} else {
-		err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{}, func(*request, *namespace.Inode) error { return nil })
+		// The diff is cached, but each page still checks the path and is audited.
+		noWork := func(*request, *namespace.Inode) error { return nil }
+		err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{}, noWork)
 	}
 	if err != nil {
 		return nil, err
 	}
-	page := d.Page(index)
+
+	page := diff.Page(index)
 	if page.Index >= 0 {
-		n.pagedDiffs.put(key, d)
+		n.pagedDiffs.put(key, diff)
 	}
 	return page, nil
 }
@@ -118,7 +137,8 @@ func (c *pagedDiffCache) put(key pagedDiffKey, diff *protocol.SnapshotDiff) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.diffs) == maxPagedDiffs {
-		c.removeLocked(max(0, slices.IndexFunc(c.diffs, func(d pagedDiff) bool { return d.key.user == key.user })))
+		isSameUser := func(d pagedDiff) bool { return d.key.user == key.user }
+		c.removeLocked(max(0, slices.IndexFunc(c.diffs, isSameUser)))
 	}
 	c.diffs = append(c.diffs, pagedDiff{key, diff, time.AfterFunc(pagedDiffTTL, func() { c.take(key) })})
 }

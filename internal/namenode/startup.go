@@ -36,9 +36,12 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+
 	cfg = cfg.WithDefaults()
-	stalls := journal.NewStallWatcher(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, vfs.DefaultStallTimeout, cfg.Log)
-	cfg.FS = vfs.RouteToOpenRoots(stalls.FS()) // other files share the directories that the journal opens
+	stalls := journal.NewStallWatcher(
+		cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, vfs.DefaultStallTimeout, cfg.Log)
+	// Other files share the directories that the journal opens.
+	cfg.FS = vfs.RouteToOpenRoots(stalls.FS())
 
 	now := time.Now()
 	n := &NameNode{
@@ -53,6 +56,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.longReads = newLongReadQueues()
 	n.recordPool.New = func() any { return new([]byte) }
 	n.active.init()
+
 	cfg.Files.Trash.Snapshots = cfg.Files.Defaults.SnapshotTrash
 	n.active.trash = trash.New(cfg.Files.Trash, n, n.ListZones, cfg.Superuser, cfg.Log, now)
 	n.SetProtectedDirs(cfg.Files.Guards.Protected)
@@ -62,7 +66,11 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	}
 
 	n.ns = namespace.New(namespace.Options{
-		Owner: cfg.Superuser, Group: cfg.Supergroup, Mode: 0o755, Time: now.UnixMilli(), Seed: rand.Uint64(),
+		Owner:        cfg.Superuser,
+		Group:        cfg.Supergroup,
+		Mode:         0o755,
+		Time:         now.UnixMilli(),
+		Seed:         rand.Uint64(),
 		CacheLock:    new(sync.Mutex),
 		FeatureLevel: feature.Base, // until a new Raft peer has received the namespace
 	})
@@ -71,18 +79,20 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.inotify.init(&cfg, n.ns, n.diskSpace)
 	n.top.Init(now)
 
-	blocks := cfg.Blocks
-	blocks.DefaultReplication = int(cfg.Files.Defaults.Replication)
-	blocks.MinReplication = int(cfg.Files.MinReplication)
-	blocks.DelaysRepairs = cfg.SafeMode.IsAdaptive()
-	blocks.OnFinalized = n.active.arrivals.NotifyFinalized
+	blocksCfg := cfg.Blocks
+	blocksCfg.DefaultReplication = int(cfg.Files.Defaults.Replication)
+	blocksCfg.MinReplication = int(cfg.Files.MinReplication)
+	blocksCfg.DelaysRepairs = cfg.SafeMode.IsAdaptive()
+	blocksCfg.OnFinalized = n.active.arrivals.NotifyFinalized
+
 	n.Controller = ha.NewController(n, cfg.Group, n.periodicTaskInterval(), cfg.Log)
 	var err error
-	n.blocks, err = blockmanager.New(blocks, blockSource{n})
+	n.blocks, err = blockmanager.New(blocksCfg, blockSource{n})
 	if err != nil {
 		return nil, fmt.Errorf("namenode: %w", err)
 	}
-	n.dataNodeProcesses = newDataNodeProcessTracker(cfg.Blocks.Liveness.Heartbeat, cfg.Log, n.blocks.RecordConnection)
+	n.dataNodeProcesses = newDataNodeProcessTracker(
+		cfg.Blocks.Liveness.Heartbeat, cfg.Log, n.blocks.RecordConnection)
 	if err := n.initComponents(&cfg); err != nil {
 		return nil, err
 	}
@@ -90,10 +100,12 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	if err := rollBackUpgradeIfRequested(ctx, &cfg); err != nil {
 		return nil, err
 	}
+
 	// Opening the journal loads the fsimage and replays the edits into the components above.
 	if err := n.openJournal(ctx); err != nil {
 		return nil, err
 	}
+
 	n.restarted = n.LastTxID() > 0
 	n.cluster = n.journal.Cluster()
 	n.inotify.Open(n.cluster.ClusterID)
@@ -116,8 +128,9 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 
 	counts := n.NamespaceCounts()
 	n.MarkStartupDone()
-	n.log.Info("NameNode started", "cluster", n.cluster.ClusterID, "txid", n.LastTxID(), "files", counts.Files,
-		"directories", counts.Directories, "blocks", counts.Blocks, "after", time.Since(now).Round(time.Microsecond))
+	n.log.Info("NameNode started", "cluster", n.cluster.ClusterID, "txid", n.LastTxID(),
+		"files", counts.Files, "directories", counts.Directories, "blocks", counts.Blocks,
+		"after", time.Since(now).Round(time.Microsecond))
 	return n, nil
 }
 
@@ -126,14 +139,26 @@ func (n *NameNode) initComponents(cfg *Config) (err error) {
 	n.blockTokens = newBlockTokenIssuer(cfg, n.started)
 	shared := sharedState{nsMu: &n.nsMu, ns: n.ns, blocks: n.blocks, safeMode: n.safeMode, log: n.log}
 	n.leases = &leaseManager{
-		sharedState: shared, host: n, retry: cfg.Leases.Retry,
-		renewals: lease.NewRenewalTracker(cfg.Leases.Soft, cfg.Leases.Hard, n.started),
+		sharedState: shared,
+		host:        n,
+		retry:       cfg.Leases.Retry,
+		renewals:    lease.NewRenewalTracker(cfg.Leases.Soft, cfg.Leases.Hard, n.started),
 	}
+
 	n.health = healthView{sharedState: shared, host: n, leases: n.leases, volumes: &n.volumeReports}
-	n.fence = fencing.New(fencing.Options{Journal: n, Lock: n.nsMu.RLocker(), Tree: n.ns, Blocks: n.blocks, Safe: n.safeMode, Log: cfg.Log,
-		IsRaftPeer: !n.IsStandalone(), ConfirmLeader: func(ctx context.Context) error {
+	n.fence = fencing.New(fencing.Options{
+		Journal:    n,
+		Lock:       n.nsMu.RLocker(),
+		Tree:       n.ns,
+		Blocks:     n.blocks,
+		Safe:       n.safeMode,
+		Log:        cfg.Log,
+		IsRaftPeer: !n.IsStandalone(),
+		ConfirmLeader: func(ctx context.Context) error {
 			return n.ConfirmTerm(ctx, n.RaftNode().LeaderTerm())
-		}})
+		},
+	})
+
 	n.restorePoints = newRestorePointManager(shared, n, &n.cfg, n.diskSpace)
 	n.satisfier = &policySatisfier{sharedState: shared, host: n, gate: semaphore.NewWeighted(gateWeight)}
 	n.tokens = tokens.New(cfg.Attrs.Delegation, n)
@@ -148,14 +173,22 @@ func (n *NameNode) newEncryptionKeyManager() (*zones.KeyManager, error) {
 	if uri == "" {
 		return nil, nil
 	}
+
 	opt.User = cmp.Or(opt.User, n.cfg.Superuser)
 	server, err := kms.Open(uri, opt)
 	if err != nil {
 		return nil, fmt.Errorf("namenode: %w", err)
 	}
-	return zones.NewKeyManager(
-		zones.Options{Server: server, Lock: n.nsMu.RLocker(), Tree: n.ns, Log: n.log, Propose: n.Propose, NowMillis: n.NowMillis, Paused: n.safeMode.IsOn},
-	), nil
+
+	return zones.NewKeyManager(zones.Options{
+		Server:    server,
+		Lock:      n.nsMu.RLocker(),
+		Tree:      n.ns,
+		Log:       n.log,
+		Propose:   n.Propose,
+		NowMillis: n.NowMillis,
+		Paused:    n.safeMode.IsOn,
+	}), nil
 }
 
 func (n *NameNode) openJournal(ctx context.Context) error {
@@ -202,16 +235,22 @@ func (n *NameNode) journalOptions() journal.Options {
 func (n *NameNode) initRootOwner(ctx context.Context) error {
 	n.nsMu.RLock()
 	root, ok := n.ns.Inode(dfs.RootInodeID)
-	used := n.ns.LastAppliedTxID() > 0
+	hasEdits := n.ns.LastAppliedTxID() > 0
 	n.nsMu.RUnlock()
 
 	isOwnedBySuperuser := root.Owner == n.cfg.Superuser && root.Group == n.cfg.Supergroup
-	if !ok || used || isOwnedBySuperuser {
+	if !ok || hasEdits || isOwnedBySuperuser {
 		return nil
 	}
 
-	_, err := n.Propose(ctx, &op.SetAttr{Head: op.Head{Time: n.NowMillis()}, Target: dfs.RootInodeID,
-		Mask: op.AttrOwner | op.AttrGroup | op.AttrMode, Owner: n.cfg.Superuser, Group: n.cfg.Supergroup, Mode: 0o755})
+	_, err := n.Propose(ctx, &op.SetAttr{
+		Head:   op.Head{Time: n.NowMillis()},
+		Target: dfs.RootInodeID,
+		Mask:   op.AttrOwner | op.AttrGroup | op.AttrMode,
+		Owner:  n.cfg.Superuser,
+		Group:  n.cfg.Supergroup,
+		Mode:   0o755,
+	})
 	return err
 }
 

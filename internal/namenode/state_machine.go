@@ -23,15 +23,15 @@ func (m stateMachine) Digest() dfs.Digest { return m.n.ns.Digest() }
 // notification while a standalone NameNode replays its log, as no DataNode has reported yet.
 func (m stateMachine) Apply(txid dfs.TxID, rec []byte) (any, error) {
 	defer m.n.appendToInotifyAndUndoLogs(txid)
-	o, result, err := m.n.ns.ApplyOp(txid, rec)
-	if err == nil && o.Kind() == op.KindUpgrade {
+	edit, result, err := m.n.ns.ApplyOp(txid, rec)
+	if err == nil && edit.Kind() == op.KindUpgrade {
 		m.n.rollbackImage.noteUpgradeEditLocked()
 		err = m.checkLevelSupported()
 	}
 
 	isReplaying := m.n.IsStandalone() && m.n.journal == nil
 	if err == nil && !isReplaying {
-		m.n.updateBlockManagerLocked(o, result)
+		m.n.updateBlockManagerLocked(edit, result)
 	}
 	return result, err
 }
@@ -106,27 +106,28 @@ type blockSource struct{ n *NameNode }
 
 // Block returns the namespace's metadata for a block.
 func (s blockSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
-	b, ok := s.n.ns.Block(id)
+	stored, ok := s.n.ns.Block(id)
 	if !ok {
 		return protocol.BlockMeta{}, false
 	}
-	f := protocol.BlockMeta{
-		GenStamp:    b.GenStamp,
-		Length:      b.Length,
-		Replication: b.Replication,
-		Policy:      b.Policy,
-		State:       b.State,
-		Kind:        b.Kind,
-		Group:       b.Group,
-		EC:          b.EC,
+
+	meta := protocol.BlockMeta{
+		GenStamp:    stored.GenStamp,
+		Length:      stored.Length,
+		Replication: stored.Replication,
+		Policy:      stored.Policy,
+		State:       stored.State,
+		Kind:        stored.Kind,
+		Group:       stored.Group,
+		EC:          stored.EC,
 	}
-	if f.Policy == dfs.PolicyUnspecified && f.Kind == protocol.BlockOfFile {
-		f.Policy = dfs.PolicyHot
+	if meta.Policy == dfs.PolicyUnspecified && meta.Kind == protocol.BlockOfFile {
+		meta.Policy = dfs.PolicyHot
 	}
-	if f.Group == 0 && dfs.ParityGroupSize(f.Policy) > 0 {
-		f.AppendedAt = s.n.ns.LookupAppendTime(b.File, b.ID)
+	if meta.Group == 0 && dfs.ParityGroupSize(meta.Policy) > 0 {
+		meta.AppendedAt = s.n.ns.LookupAppendTime(stored.File, stored.ID)
 	}
-	return f, true
+	return meta, true
 }
 
 // Reopening describes the append that has reopened a block, until the block gets a new generation
@@ -155,8 +156,8 @@ func (s blockSource) Reopening(id dfs.BlockID) blockmanager.Reopening {
 
 // IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
 func (s blockSource) IsLongerReplica(replica dfs.Block) bool {
-	u, ok := s.n.ns.LookupUnprovenBlock(replica.ID)
-	return ok && u.IsLongerReplica(replica)
+	unproven, ok := s.n.ns.LookupUnprovenBlock(replica.ID)
+	return ok && unproven.IsLongerReplica(replica)
 }
 
 // PrefetchBlocks loads the metadata of the replicas' blocks into the CPU cache, to speed up the
@@ -182,11 +183,11 @@ func (s blockSource) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 func (s blockSource) NextBlockInUse(id dfs.BlockID) dfs.BlockID { return s.n.ns.NextBlockInUse(id) }
 
 // RetainsUnknownBlock reports whether a block predates an import that is not finalized. Hadoop can
-// hold on to blocks that no path leads to, and after a rollback it would wait for them in safe mode.
-// It would also recover an unfinished block group, which no restore point keeps.
+// hold on to blocks that no path leads to, and after a rollback it would wait for them in safe
+// mode. It would also recover an unfinished block group, which no restore point keeps.
 func (s blockSource) RetainsUnknownBlock(id dfs.BlockID) bool {
-	u := s.n.ns.Upgrade()
-	return u.Imported && id.SequenceNumber() < u.NextBlock
+	upgrade := s.n.ns.Upgrade()
+	return upgrade.Imported && id.SequenceNumber() < upgrade.NextBlock
 }
 
 // MayBelongToLostFile reports whether a lost edit may have used a block ID that was issued ahead.

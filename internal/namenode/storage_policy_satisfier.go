@@ -72,11 +72,14 @@ const (
 
 // submitRequest queues a satisfyStoragePolicy request. markInode must persist the request as an
 // xattr and return the subtree's root, or 0 if there is nothing to do.
-func (s *policySatisfier) submitRequest(ctx context.Context, now time.Time, markInode func() (dfs.InodeID, error)) error {
+func (s *policySatisfier) submitRequest(
+	ctx context.Context, now time.Time, markInode func() (dfs.InodeID, error),
+) error {
 	if err := s.gate.Acquire(ctx, 1); err != nil {
 		return &dfs.Error{Kind: dfs.Canceled, Err: err}
 	}
 	defer s.gate.Release(1)
+
 	root, err := markInode()
 	if err == nil && root != 0 {
 		s.addRequest(root, now)
@@ -87,13 +90,23 @@ func (s *policySatisfier) submitRequest(ctx context.Context, now time.Time, mark
 // newSatisfierXAttrOpLocked returns the op that marks an inode as having a pending
 // satisfyStoragePolicy request, or nil if it is already marked.
 func (s *policySatisfier) newSatisfierXAttrOpLocked(id dfs.InodeID, head op.Head) (op.Op, error) {
+	isMarker := func(x dfs.XAttr) bool { return x.Space == dfs.XAttrSystem && x.Name == satisfierXAttr }
 	switch {
-	case slices.ContainsFunc(s.ns.XAttrs(id), func(x dfs.XAttr) bool { return x.Space == dfs.XAttrSystem && x.Name == satisfierXAttr }):
+	case slices.ContainsFunc(s.ns.XAttrs(id), isMarker):
 		return nil, nil
 	case s.pendingCount() >= maxSatisfyRequests:
-		return nil, dfs.Errorf(dfs.Retriable, "%d paths are already waiting for their storage policy to be satisfied. Try again later.", maxSatisfyRequests)
+		return nil, dfs.Errorf(dfs.Retriable,
+			"%d paths are already waiting for their storage policy to be satisfied. Try again later.",
+			maxSatisfyRequests)
 	}
-	return &op.SetXAttr{Head: head, Target: id, Space: dfs.XAttrSystem, Name: satisfierXAttr, Flags: dfs.XAttrCreate | dfs.XAttrReplace}, nil
+
+	return &op.SetXAttr{
+		Head:   head,
+		Target: id,
+		Space:  dfs.XAttrSystem,
+		Name:   satisfierXAttr,
+		Flags:  dfs.XAttrCreate | dfs.XAttrReplace,
+	}, nil
 }
 
 // requeuePendingRequestsLocked queues the satisfyStoragePolicy requests left from before this
@@ -103,8 +116,8 @@ func (s *policySatisfier) requeuePendingRequestsLocked(now time.Time) {
 		s.requeuePersistedRequest(id, now)
 		return true
 	})
-	if k := s.pendingCount(); k > 0 {
-		s.log.Info("resuming pending storage policy satisfaction", "paths", k)
+	if count := s.pendingCount(); count > 0 {
+		s.log.Info("resuming pending storage policy satisfaction", "paths", count)
 	}
 }
 
@@ -113,7 +126,7 @@ func (s *policySatisfier) requeuePendingRequestsLocked(now time.Time) {
 func (s *policySatisfier) addRequest(id dfs.InodeID, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.IndexFunc(s.requests, func(t *satisfyRequest) bool { return t.id == id }); i >= 0 {
+	if i := slices.IndexFunc(s.requests, func(req *satisfyRequest) bool { return req.id == id }); i >= 0 {
 		s.requests[i].requestedAgain = true
 		return
 	}
@@ -125,7 +138,7 @@ func (s *policySatisfier) addRequest(id dfs.InodeID, now time.Time) {
 func (s *policySatisfier) requeuePersistedRequest(id dfs.InodeID, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.ContainsFunc(s.requests, func(t *satisfyRequest) bool { return t.id == id }) {
+	if !slices.ContainsFunc(s.requests, func(req *satisfyRequest) bool { return req.id == id }) {
 		s.requests = append(s.requests, &satisfyRequest{id: id, since: now})
 	}
 }
@@ -161,19 +174,19 @@ func (s *policySatisfier) restartWalkIfResubmitted(req *satisfyRequest) bool {
 func (s *policySatisfier) removeRequest(req *satisfyRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.requests = slices.DeleteFunc(s.requests, func(o *satisfyRequest) bool { return o == req })
+	s.requests = slices.DeleteFunc(s.requests, func(other *satisfyRequest) bool { return other == req })
 }
 
 // processPendingRequests advances the first satisfyStoragePolicy request that can progress, and
 // removes the completed ones. It reports whether more work is ready. Do not call it in safe mode.
 func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool) {
-	for _, t := range s.pendingRequests() {
-		progress := s.blocks.MoveProgress(uint64(t.id))
+	for _, req := range s.pendingRequests() {
+		progress := s.blocks.MoveProgress(uint64(req.id))
 		switch {
-		case t.walked && progress.Waiting == 0:
-			s.finishRequest(ctx, t, progress.Failed)
-		case !t.walked && progress.Waiting < maxPendingMoves:
-			return s.scanNextFilesInSubtree(ctx, t)
+		case req.walked && progress.Waiting == 0:
+			s.finishRequest(ctx, req, progress.Failed)
+		case !req.walked && progress.Waiting < maxPendingMoves:
+			return s.scanNextFilesInSubtree(ctx, req)
 		}
 	}
 	return false
@@ -185,6 +198,7 @@ func (s *policySatisfier) scanNextFilesInSubtree(ctx context.Context, req *satis
 	if req.walk == nil {
 		req.walk = namespace.StartSubtreeListing(req.id, "")
 	}
+
 	s.nsMu.RLock()
 	found, done := req.walk.ListMoreInodes(s.ns, batchsize.Limit(satisfyStepInodes))
 	var retained []dfs.InodeID
@@ -194,11 +208,13 @@ func (s *policySatisfier) scanNextFilesInSubtree(ctx context.Context, req *satis
 		}
 	}
 	s.nsMu.RUnlock()
+
 	if err := s.endRetainedPolicies(ctx, retained); err != nil {
 		s.log.Warn("cannot apply a storage policy to renamed files; retrying", "err", err)
 		req.walk = nil
 		return false
 	}
+
 	for i := range found {
 		if found[i].Inode.IsFile() {
 			req.files++
@@ -224,8 +240,13 @@ func (s *policySatisfier) endRetainedPolicies(ctx context.Context, inodes []dfs.
 
 // removeSystemXAttr logs the removal of an xattr. It succeeds if the xattr or its inode is gone.
 func (s *policySatisfier) removeSystemXAttr(ctx context.Context, id dfs.InodeID, name string) error {
-	_, err := s.host.Propose(ctx, &op.SetXAttr{Head: op.Head{Time: s.host.NowMillis()}, Target: id,
-		Space: dfs.XAttrSystem, Name: name, Flags: op.XAttrRemove})
+	_, err := s.host.Propose(ctx, &op.SetXAttr{
+		Head:   op.Head{Time: s.host.NowMillis()},
+		Target: id,
+		Space:  dfs.XAttrSystem,
+		Name:   name,
+		Flags:  op.XAttrRemove,
+	})
 	if dfs.Is(err, dfs.Conflict) || dfs.Is(err, dfs.NoXAttr) {
 		return nil
 	}
@@ -253,21 +274,28 @@ func (s *policySatisfier) finishRequest(ctx context.Context, req *satisfyRequest
 		return // this NameNode is becoming a standby
 	}
 	defer s.gate.Release(gateWeight)
+
 	if s.restartWalkIfResubmitted(req) {
 		return
 	}
+
 	if err := s.removeSystemXAttr(ctx, req.id, satisfierXAttr); err != nil {
-		s.log.Warn("cannot clear the marker of a satisfied storage policy; it remains until the next restart", "inode", uint64(req.id), "err", err)
+		s.log.Warn("cannot clear the marker of a satisfied storage policy; it remains until the next restart",
+			"inode", uint64(req.id), "err", err)
 	}
 	s.removeRequest(req)
 	s.blocks.ForgetMoveProgress(uint64(req.id))
+
 	s.nsMu.RLock()
 	path := s.ns.ShortPath(req.id)
 	s.nsMu.RUnlock()
 	if failedBlocks > 0 {
-		s.log.Warn("storage policy could not be satisfied for all blocks: no free space on its storage types, or copies failed",
-			"path", path, "blocks", failedBlocks, "files", req.files, "after", time.Since(req.since).Round(time.Millisecond))
+		s.log.Warn("storage policy could not be satisfied for all blocks: "+
+			"no free space on its storage types, or copies failed",
+			"path", path, "blocks", failedBlocks, "files", req.files,
+			"after", time.Since(req.since).Round(time.Millisecond))
 		return
 	}
-	s.log.Info("storage policy is satisfied", "path", path, "files", req.files, "after", time.Since(req.since).Round(time.Millisecond))
+	s.log.Info("storage policy is satisfied",
+		"path", path, "files", req.files, "after", time.Since(req.since).Round(time.Millisecond))
 }

@@ -31,56 +31,56 @@ import (
 // The call that has allocated a block is not logged either. It refuses no call, but without it a
 // late fsync records a wrong hint.
 
-// checkCompleteLocked returns an error unless f would end, or already ends, where the caller of
+// checkCompleteLocked returns an error unless file would end, or already ends, where the caller of
 // complete believes. named is the last block in that call, or nil.
-func (r *request) checkCompleteLocked(f *namespace.Inode, holder string, named *dfs.Block) error {
-	last, hasLast := r.n.ns.LastBlock(f.ID)
+func (r *request) checkCompleteLocked(file *namespace.Inode, holder string, named *dfs.Block) error {
+	last, hasLast := r.n.ns.LastBlock(file.ID)
 
-	// As in HDFS, a writer may still name a block that it has abandoned. Any other block that is gone
-	// was dropped behind its back, such as by lease recovery.
+	// As in HDFS, a writer may still name a block that it has abandoned. Any other block that is
+	// gone was dropped behind its back, such as by lease recovery.
 	expectsBytes := named != nil && named.Length > 0 && int64(named.ID) != r.n.discardedBlock.Load()
 
 	switch {
 	case named != nil && hasLast && named.ID == last.ID:
-		return r.checkFinishedBlockLocked(f, holder, *named)
+		return r.checkFinishedBlockLocked(file, holder, *named)
 	case expectsBytes:
 		return dfs.Errorf(dfs.Other, "Cannot close %s: the writer's block %s is not its last block. "+
-			strayCallAdvice, r.n.ns.ShortPath(f.ID), named)
+			strayCallAdvice, r.n.ns.ShortPath(file.ID), named)
 	case hasLast && last.State == protocol.BlockUnderConstruction:
 		// hdfs-native sends this when a failed stream is closed again. HDFS returns false, which
 		// would keep that stream polling until it meets the file in a state that it can close.
 		return dfs.Errorf(dfs.Other, "Cannot close %s: the writer has not finished block %s. "+
-			strayCallAdvice, r.n.ns.ShortPath(f.ID), last.Block)
+			strayCallAdvice, r.n.ns.ShortPath(file.ID), last.Block)
 	}
 	return nil
 }
 
-// checkFinishedBlockLocked returns an error if named is the last block of f, but cannot end at the
-// length that the writer gives, which includes its padding.
-func (r *request) checkFinishedBlockLocked(f *namespace.Inode, holder string, named dfs.Block) error {
+// checkFinishedBlockLocked returns an error if named is the last block of file, but cannot end at
+// the length that the writer gives, which includes its padding.
+func (r *request) checkFinishedBlockLocked(file *namespace.Inode, holder string, named dfs.Block) error {
 	n := r.n
-	last, ok := n.ns.LastBlock(f.ID)
+	last, ok := n.ns.LastBlock(file.ID)
 	if !ok || last.ID != named.ID {
 		return nil
 	}
 
 	var isStray bool
 	if last.State == protocol.BlockUnderConstruction {
-		open, _ := n.ns.LookupOpenFile(f.ID)
-		length := n.removePaddingLocked(f.ID, named).Length
+		open, _ := n.ns.LookupOpenFile(file.ID)
+		length := n.removePaddingLocked(file.ID, named).Length
 		// Only the call ID tells a delayed copy of the previous close from an empty append's.
 		isLate := length == open.BindingLength && r.mayPrecedeAppendLocked(last.ID)
 		isStray = length < open.BindingLength || isLate
 	} else {
 		// The length is final, and the namespace no longer knows whether the block was padded.
-		isPadded := needsPadding(holder) && named.Length == last.Offset%f.BlockSize+last.Length
+		isPadded := needsPadding(holder) && named.Length == last.Offset%file.BlockSize+last.Length
 		isStray = named.Length != last.Length && !isPadded
 	}
 
 	if isStray {
 		return dfs.Errorf(dfs.Other, "Cannot end block %s of %s at %d bytes: another call has closed "+
 			"or reopened it at %d bytes. "+strayCallAdvice,
-			named, n.ns.ShortPath(f.ID), named.Length, last.Length)
+			named, n.ns.ShortPath(file.ID), named.Length, last.Length)
 	}
 	return nil
 }

@@ -33,6 +33,7 @@ func (r *request) checkDeletableLocked(ctx context.Context, ino *namespace.Inode
 	if known := r.deletable; known.root == ino.ID && !n.ns.HasAccessChanged(known.root, known.epoch) {
 		return known.epoch, nil
 	}
+
 	tree := deletableSubtree{ino.ID, n.ns.NextAccessEpoch()}
 	check := namespace.StartSubtreeCheck(tree.root, r.who.DeleteRules())
 	read := n.beginLongRead(ctx, r.c.User)
@@ -40,6 +41,7 @@ func (r *request) checkDeletableLocked(ctx context.Context, ino *namespace.Inode
 	if err := cmp.Or(read.finishWalkLocked(n.ns, check.CheckMoreInodes), check.Err()); err != nil {
 		return 0, err
 	}
+
 	if !read.hasYielded() {
 		return tree.epoch, nil
 	}

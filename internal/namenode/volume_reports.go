@@ -29,14 +29,24 @@ type volumeTracker struct {
 func (v *volumeTracker) recordHeartbeat(req *control.HeartbeatRequest) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if len(req.FailedVolumes)+len(req.Arrays)+len(req.ChangedPaths)+len(req.OverdueScrubs) == 0 && req.Quarantined == 0 {
+
+	entries := len(req.FailedVolumes) + len(req.Arrays) + len(req.ChangedPaths) + len(req.OverdueScrubs)
+	if entries == 0 && req.Quarantined == 0 {
 		delete(v.reports, req.UUID)
 		return
 	}
+
 	if v.reports == nil {
 		v.reports = map[string]volumeReport{}
 	}
-	v.reports[req.UUID] = volumeReport{req.FailedVolumes, req.Arrays, req.ChangedPaths, req.OverdueScrubs, req.Quarantined, req.Purgeable}
+	v.reports[req.UUID] = volumeReport{
+		failed:        req.FailedVolumes,
+		arrays:        req.Arrays,
+		changedPaths:  req.ChangedPaths,
+		overdueScrubs: req.OverdueScrubs,
+		quarantined:   req.Quarantined,
+		purgeable:     req.Purgeable,
+	}
 }
 
 // lookupReport returns the latest report of a DataNode.
@@ -59,11 +69,11 @@ func (v *volumeTracker) countQuarantinedBytes(nodes []blockmanager.NodeState) (b
 // fillArrays sets the Array field of the replicas that are on RAID-5 volumes.
 func (v *volumeTracker) fillArrays(replicas []protocol.ReplicaHealth) {
 	for i := range replicas {
-		r := &replicas[i]
-		arrays := v.lookupReport(r.Node.UUID).arrays
-		for k := range arrays {
-			if arrays[k].Storage == r.Storage {
-				r.Array = &arrays[k]
+		replica := &replicas[i]
+		arrays := v.lookupReport(replica.Node.UUID).arrays
+		for j := range arrays {
+			if arrays[j].Storage == replica.Storage {
+				replica.Array = &arrays[j]
 			}
 		}
 	}

@@ -14,7 +14,9 @@ import (
 //
 //	writer      complete ---> not ready ---> subscribe, check ......... ready ---> true
 //	DataNode                                   report ---> notify -----^
-func (n *NameNode) waitForReplicas(ctx context.Context, ready func() (bool, error), blocks func() []dfs.Block) (bool, error) {
+func (n *NameNode) waitForReplicas(
+	ctx context.Context, ready func() (bool, error), blocks func() []dfs.Block,
+) (bool, error) {
 	check := func() (bool, error) {
 		n.nsMu.RLock()
 		defer n.nsMu.RUnlock()
@@ -24,13 +26,16 @@ func (n *NameNode) waitForReplicas(ctx context.Context, ready func() (bool, erro
 	if ok || err != nil || n.cfg.Files.AddBlockWait < 0 {
 		return ok, err
 	}
+
 	n.nsMu.RLock()
-	list := blocks()
+	awaited := blocks()
 	n.nsMu.RUnlock()
 	fairqueue.StepAside(ctx)
-	ch := make(chan struct{}, 1)
-	n.active.arrivals.Subscribe(ch, list)
-	defer n.active.arrivals.Unsubscribe(ch, list)
+
+	arrived := make(chan struct{}, 1)
+	n.active.arrivals.Subscribe(arrived, awaited)
+	defer n.active.arrivals.Unsubscribe(arrived, awaited)
+
 	timer := time.NewTimer(n.cfg.Files.AddBlockWait)
 	defer timer.Stop()
 	for {
@@ -38,8 +43,9 @@ func (n *NameNode) waitForReplicas(ctx context.Context, ready func() (bool, erro
 		if ok, err := check(); ok || err != nil {
 			return ok, err
 		}
+
 		select {
-		case <-ch:
+		case <-arrived:
 		case <-timer.C:
 			return false, nil
 		case <-n.active.becameStandbyChan():

@@ -59,22 +59,28 @@ type SnapshotInfo struct {
 func (n *NameNode) SnapshotSummary(limit int) []SnapshottableDirInfo {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
+
 	list := []SnapshottableDirInfo{}
-	for _, d := range n.ns.SnapshottableDirs("") {
+	for _, listed := range n.ns.SnapshottableDirs("") {
 		dir := SnapshottableDirInfo{
-			Path:      d.Path(),
-			Owner:     d.Status.Owner,
-			Count:     d.Snapshots,
+			Path:      listed.Path(),
+			Owner:     listed.Status.Owner,
+			Count:     listed.Snapshots,
 			Snapshots: []SnapshotInfo{},
-			Status:    d.Status,
+			Status:    listed.Status,
 			Quota:     n.cfg.Files.Snapshots.MaxPerDir,
 		}
-		for _, s := range slices.Backward(n.ns.Snapshots(d.Status.ID)) {
+
+		for _, snapshot := range slices.Backward(n.ns.Snapshots(listed.Status.ID)) {
 			limit--
 			if limit < 0 {
 				break
 			}
-			dir.Snapshots = append(dir.Snapshots, SnapshotInfo{s.Status.Name, s.Status.ModTime, s.Number - 1})
+			dir.Snapshots = append(dir.Snapshots, SnapshotInfo{
+				Name:   snapshot.Status.Name,
+				MadeMs: snapshot.Status.ModTime,
+				ID:     snapshot.Number - 1,
+			})
 		}
 		list = append(list, dir)
 	}
@@ -123,8 +129,8 @@ func (n *NameNode) SlowDatanodes() []dfs.DataNodeInfo {
 // has taken over the DataNodes.
 func (n *NameNode) CheckNotSuperseded() error { return n.fence.CheckNotSuperseded() }
 
-// RAIDArrays returns the RAID-5 volumes in a DataNode's latest heartbeat. The caller must not modify
-// them.
+// RAIDArrays returns the RAID-5 volumes in a DataNode's latest heartbeat. The caller must not
+// modify them.
 func (n *NameNode) RAIDArrays(uuid string) []dfs.ArrayStatus {
 	return n.volumeReports.lookupReport(uuid).arrays
 }
