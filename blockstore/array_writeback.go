@@ -18,17 +18,19 @@ func (s *Store) scheduleWritebackLocked(r *replica) {
 	}
 }
 
-// writeBackReplica syncs the files of a replica that is still unfinished. The data goes first, since
-// a checksum that is ahead of its chunk would invalidate the bytes of an earlier write-back.
+// writeBackReplica syncs the files of a replica that is still unfinished. The data goes first,
+// since a checksum that is ahead of its chunk would invalidate the bytes of an earlier write-back.
 //
 // It stops at the first error. The array remembers a failed sync, and fails the next one too.
 func (s *Store) writeBackReplica(r *replica) {
 	r.io.Lock()
 	defer r.io.Unlock()
+
 	r.writeback = nil
 	if _, exists := r.blockReportEntry(); !exists || s.closed.Load() || r.dir != inRBW || !r.dirty {
 		return
 	}
+
 	names := []string{r.dataPath(), r.metaPath()}
 	if r.tail.dirty {
 		names = append(names, r.vol.partialChunkChecksumFilePath(r.id))
@@ -44,5 +46,6 @@ func (s *Store) writeBackReplica(r *replica) {
 			break
 		}
 	}
+
 	_ = r.vol.syncReplicaDir(r.id, r.dir) // the array's next sync repeats a commit that has failed
 }

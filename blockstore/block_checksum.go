@@ -26,67 +26,78 @@ type BlockChecksum struct {
 // HDFS clients combine these digests into file checksums (hadoop fs -checksum), which distcp uses
 // to skip identical files.
 func (s *Store) MD5(ctx context.Context, b dfs.Block, length int64) (BlockChecksum, error) {
-	h := md5.New()
-	c, _, err := s.forEachChecksumBatch(ctx, b, length, func(_ *Reader, sums []byte) { h.Write(sums) })
-	c.Sum = h.Sum(nil)
-	return c, err
+	hash := md5.New()
+	result, _, err := s.forEachChecksumBatch(ctx, b, length, func(_ *Reader, sums []byte) { hash.Write(sums) })
+	result.Sum = hash.Sum(nil)
+	return result, err
 }
 
 // CompositeCRC combines the chunk checksums of the first length bytes into the CRC of the data. If
 // stripeLength is positive, it must be a multiple of the chunk size, and the result has one CRC per
 // stripeLength bytes. Unlike MD5 checksums, composite CRCs are comparable across block and chunk
 // sizes.
-func (s *Store) CompositeCRC(ctx context.Context, b dfs.Block, length, stripeLength int64) (BlockChecksum, error) {
+func (s *Store) CompositeCRC(
+	ctx context.Context, b dfs.Block, length, stripeLength int64,
+) (BlockChecksum, error) {
 	var stripes *raid.CRCComposer
-	var at int64
-	bad := false
-	c, _, err := s.forEachChecksumBatch(ctx, b, length, func(r *Reader, sums []byte) {
+	var offset int64
+	isMisaligned := false
+	result, _, err := s.forEachChecksumBatch(ctx, b, length, func(r *Reader, sums []byte) {
 		if stripes == nil {
 			stripes = r.sum.crcPolynomial().NewCRCComposer(r.sum.chunk, stripeLength)
-			bad = stripeLength > 0 && stripeLength%r.sum.chunk != 0
+			isMisaligned = stripeLength > 0 && stripeLength%r.sum.chunk != 0
 		}
-		if n := min(int64(len(sums))/checksumSize*r.sum.chunk, r.end-at); !bad {
+		if !isMisaligned {
+			n := min(int64(len(sums))/checksumSize*r.sum.chunk, r.end-offset)
 			stripes.Add(sums, n)
-			at += n
+			offset += n
 		}
 	})
-	if err == nil && bad {
-		err = dfs.Errorf(dfs.IllegalArgument, "stripe length %d is not a multiple of %d bytes per checksum", stripeLength, c.BytesPerChecksum)
+	if err == nil && isMisaligned {
+		err = dfs.Errorf(dfs.IllegalArgument, "stripe length %d is not a multiple of %d bytes per checksum",
+			stripeLength, result.BytesPerChecksum)
 	}
+
 	if stripes == nil { // no checksums were read, so the result is an empty list of CRCs
 		stripes = raid.CRC32C.NewCRCComposer(dfs.BytesPerChecksum, stripeLength)
 	}
-	c.Sum = stripes.Sum()
-	return c, err
+	result.Sum = stripes.Sum()
+	return result, err
 }
 
 // forEachChecksumBatch calls add with the chunk checksums of the first length bytes, in order.
-func (s *Store) forEachChecksumBatch(ctx context.Context, b dfs.Block, length int64, add func(r *Reader, sums []byte)) (BlockChecksum, int64, error) {
+func (s *Store) forEachChecksumBatch(
+	ctx context.Context, b dfs.Block, length int64, add func(r *Reader, sums []byte),
+) (BlockChecksum, int64, error) {
 	if length < 0 {
-		x, ok := s.findReplica(b.ID)
+		info, ok := s.findReplica(b.ID)
 		if !ok {
 			return BlockChecksum{}, 0, replicaNotFoundError(b)
 		}
-		length = x.Visible
+		length = info.Visible
 	}
+
 	r, err := s.openReader(ctx, ReadOptions{Block: b, Length: length, bypassCache: true}, true)
 	if err != nil {
 		return BlockChecksum{}, 0, err
 	}
 	defer r.Close()
+
 	chunks := r.sum.chunkCount(length)
-	c := BlockChecksum{Type: r.sum.kind, BytesPerChecksum: int(r.sum.chunk), ChecksumsPerBlock: chunks}
+	result := BlockChecksum{Type: r.sum.kind, BytesPerChecksum: int(r.sum.chunk), ChecksumsPerBlock: chunks}
 	buf := make([]byte, min(chunks, checksumBatchSize)*checksumSize)
-	for at := int64(0); at < chunks; {
+	for firstChunk := int64(0); firstChunk < chunks; {
 		if err := ctx.Err(); err != nil {
-			return c, length, &dfs.Error{Kind: dfs.Canceled, Op: "checksum", Err: err}
+			return result, length, &dfs.Error{Kind: dfs.Canceled, Op: "checksum", Err: err}
 		}
-		part := buf[:min(chunks-at, checksumBatchSize)*checksumSize]
-		if err := r.readChecksums(part, at); err != nil {
-			return c, length, err
+
+		part := buf[:min(chunks-firstChunk, checksumBatchSize)*checksumSize]
+		if err := r.readChecksums(part, firstChunk); err != nil {
+			return result, length, err
 		}
 		add(r, part)
-		at += int64(len(part)) / checksumSize
+		firstChunk += int64(len(part)) / checksumSize
 	}
-	return c, length, nil
+
+	return result, length, nil
 }

@@ -38,22 +38,21 @@ func (s *Store) initRecovery(b dfs.Block, recoveryID dfs.GenStamp) (Replica, err
 	case r.state == dfs.ReplicaTemporary:
 		return Replica{}, replicaNotFoundError(b)
 	case r.genStamp < b.GenStamp:
-		return Replica{}, dfs.Errorf(dfs.ReplicaNotFound, "Replica %v is older than %v", r.infoLocked().Block, b)
+		return Replica{}, dfs.Errorf(dfs.ReplicaNotFound, "Replica %v is older than %v",
+			r.infoLocked().Block, b)
 	case r.genStamp >= recoveryID:
-		return Replica{}, dfs.Errorf(
-			dfs.RecoveryInProgress,
+		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress,
 			"Replica %v has a generation stamp that is not below recovery id %d",
-			r.infoLocked().Block,
-			recoveryID,
-		)
+			r.infoLocked().Block, recoveryID)
 	case r.recoveryID >= recoveryID:
-		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not below %d", r.infoLocked().Block, r.recoveryID, recoveryID)
+		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not below %d",
+			r.infoLocked().Block, r.recoveryID, recoveryID)
 	}
 
 	r.beginRecoveryLocked(recoveryID)
-	x := r.infoLocked()
-	x.State = r.state
-	return x, nil
+	info := r.infoLocked()
+	info.State = r.state
+	return info, nil
 }
 
 // UpdateReplica truncates a replica under recovery to newLength, sets its generation stamp to the
@@ -69,26 +68,30 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 	}
 	defer s.unlockReplica(r)
 
-	x := r.info()
+	info := r.info()
 	r.mu.Lock()
-	current, before := r.recoveryID, r.state
+	currentRecoveryID, stateBeforeRecovery := r.recoveryID, r.state
 	r.mu.Unlock()
 
+	hasNewValues := info.Block.GenStamp == recoveryID && info.Block.Length == newLength
 	switch {
-	case x.State == dfs.ReplicaFinalized && x.Block.GenStamp == recoveryID && x.Block.Length == newLength:
-		return x, nil // the replica is already updated: this is a retry after a lost response
-	case x.State != dfs.ReplicaRUR:
-		return Replica{}, illegalStatef("Replica %v is %v and not under recovery", x.Block, x.State)
-	case current != recoveryID:
-		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not %d", x.Block, current, recoveryID)
-	case x.Block.Length != b.Length:
-		return Replica{}, illegalStatef("Replica %v has %d bytes, had %d when its recovery began", x.Block, x.Block.Length, b.Length)
-	case newLength < 0 || newLength > x.Block.Length:
-		return Replica{}, illegalStatef("Replica %v has %d bytes and cannot be truncated to %d", x.Block, x.Block.Length, newLength)
+	case info.State == dfs.ReplicaFinalized && hasNewValues:
+		return info, nil // the replica is already updated: this is a retry after a lost response
+	case info.State != dfs.ReplicaRUR:
+		return Replica{}, illegalStatef("Replica %v is %v and not under recovery", info.Block, info.State)
+	case currentRecoveryID != recoveryID:
+		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not %d",
+			info.Block, currentRecoveryID, recoveryID)
+	case info.Block.Length != b.Length:
+		return Replica{}, illegalStatef("Replica %v has %d bytes, had %d when its recovery began",
+			info.Block, info.Block.Length, b.Length)
+	case newLength < 0 || newLength > info.Block.Length:
+		return Replica{}, illegalStatef("Replica %v has %d bytes and cannot be truncated to %d",
+			info.Block, info.Block.Length, newLength)
 	}
 
 	// With nothing to truncate, the replica need not leave finalized/.
-	if before == dfs.ReplicaFinalized && newLength == x.Block.Length {
+	if stateBeforeRecovery == dfs.ReplicaFinalized && newLength == info.Block.Length {
 		if err := s.bumpGenStampLocked(r, recoveryID); err != nil {
 			return Replica{}, err
 		}
@@ -97,10 +100,10 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 		return r.endWriteLocked(dfs.ReplicaFinalized), nil
 	}
 
-	// The new generation stamp vouches for the length, so the length becomes durable first. A longer
-	// replica would pass for the result of an append, and a later lease recovery would bring the
-	// removed bytes back. A shorter one would outrank the replicas that still have all bytes.
-	if err := s.reopenAndTruncateLocked(r, x.Block.GenStamp, newLength); err != nil {
+	// The new generation stamp vouches for the length, so the length becomes durable first. A
+	// longer replica would pass for the result of an append, and a later lease recovery would bring
+	// the removed bytes back. A shorter one would outrank the replicas that still have all bytes.
+	if err := s.reopenAndTruncateLocked(r, info.Block.GenStamp, newLength); err != nil {
 		return Replica{}, err
 	}
 	if err := s.syncReplicaLocked(r, false); err != nil {
@@ -140,30 +143,31 @@ type Deletion struct {
 // NameNode's command. It also keeps one that a rollback may need and the upgrade's trash cannot
 // take, and one whose volume has been blocked for so long that other deletions should not wait.
 func (s *Store) Invalidate(b dfs.Block) Deletion {
-	r, err := s.Lookup(b.ID)
+	found, err := s.Lookup(b.ID)
 	switch {
 	case errors.Is(err, ErrReplicaUnknown):
 		return Deletion{Outcome: DeletionUnknown, Err: err}
 	case err != nil:
 		return Deletion{Outcome: Deleted}
 	case s.BlockedFor(b.ID) >= vfs.DefaultStallTimeout:
-		return Deletion{Kept, r, vfs.ErrStalled}
+		return Deletion{Kept, found, vfs.ErrStalled}
 	}
 
-	v := s.findHealthyVolumeOfReplica(r)
-	if v == nil {
-		return Deletion{DeletionUnknown, r, ErrReplicaUnknown}
+	vol := s.findHealthyVolumeOfReplica(found)
+	if vol == nil {
+		return Deletion{DeletionUnknown, found, ErrReplicaUnknown}
 	}
 
-	err = v.runUnlessStalled(func() error { return s.invalidate(b) })
+	err = vol.runUnlessStalled(func() error { return s.invalidate(b) })
 	kept, isKept := s.findReplica(b.ID)
-	if cause := cmp.Or(v.failureCause(), v.stalls.Err()); cause != nil {
-		return Deletion{DeletionUnknown, r, fmt.Errorf("blockstore: %s: %w: %w", b.ID, ErrReplicaUnknown, cause)}
+	if cause := cmp.Or(vol.failureCause(), vol.stalls.Err()); cause != nil {
+		err := fmt.Errorf("blockstore: %s: %w: %w", b.ID, ErrReplicaUnknown, cause)
+		return Deletion{DeletionUnknown, found, err}
 	}
 	if err != nil && isKept {
 		return Deletion{Kept, kept, err}
 	}
-	return Deletion{Deleted, r, err}
+	return Deletion{Deleted, found, err}
 }
 
 func (s *Store) invalidate(b dfs.Block) error {
@@ -176,19 +180,22 @@ func (s *Store) invalidate(b dfs.Block) error {
 	}
 
 	r.mu.Lock()
-	genStamp, bad := r.genStamp, r.corrupt
-	temporary := r.state == dfs.ReplicaTemporary
+	genStamp, isCorrupt := r.genStamp, r.corrupt
+	isTemporary := r.state == dfs.ReplicaTemporary
 	r.mu.Unlock()
-	if broken != nil && temporary { // its writer cleans it up
+
+	if broken != nil && isTemporary { // its writer cleans it up
 		r.io.Unlock()
 		return broken
 	}
 	if genStamp > b.GenStamp {
 		s.unlockReplica(r)
-		return illegalStatef("Replica %v is newer than the block to delete, %v", dfs.Block{ID: r.id, GenStamp: genStamp}, b)
+		return illegalStatef("Replica %v is newer than the block to delete, %v",
+			dfs.Block{ID: r.id, GenStamp: genStamp}, b)
 	}
 
 	r.stopWriter()
+
 	var err error
 	switch {
 	case broken != nil:
@@ -200,10 +207,10 @@ func (s *Store) invalidate(b dfs.Block) error {
 			return errors.Join(broken, err)
 		}
 		err = r.removeListedFilesLocked(files)
-		if bad {
+		if isCorrupt {
 			defer s.scheduleCorruptMarkerUpdate(r.vol, r.id)
 		}
-	case bad && s.findUpgradeTrashLocked(r) != nil: // it would return from the trash as healthy
+	case isCorrupt && s.findUpgradeTrashLocked(r) != nil: // it would return from the trash as healthy
 		return s.displaceReplica(r)
 	default:
 		isIntact, trashErr := s.moveToUpgradeTrashLocked(r)

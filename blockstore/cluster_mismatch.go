@@ -12,29 +12,31 @@ import (
 
 // InspectVolume returns a volume's cluster ID and its number of finalized blocks. It only reads, so
 // the volume may be in use by another process.
-func InspectVolume(f vfs.FS, dir string) (cluster string, blocks int, err error) {
-	p, err := readPropertiesFile(f, path.Join(dir, "current", versionFile))
+func InspectVolume(fsys vfs.FS, dir string) (cluster string, blocks int, err error) {
+	version, err := readPropertiesFile(fsys, path.Join(dir, "current", versionFile))
 	if err != nil {
 		return "", 0, err
 	}
-	v := volume{fs: f, dir: dir}
-	pools, err := v.listBlockPools()
+
+	vol := volume{fs: fsys, dir: dir}
+	pools, err := vol.listBlockPools()
 	for _, pool := range pools {
 		if err == nil {
-			err = countBlocks(f, blockPoolDir(dir, pool)+"/finalized", &blocks)
+			err = countBlocks(fsys, blockPoolDir(dir, pool)+"/finalized", &blocks)
 		}
 	}
-	return p["clusterID"], blocks, err
+	return version["clusterID"], blocks, err
 }
 
-func countBlocks(f vfs.FS, dir string, total *int) error {
-	entries, err := f.ReadDir(dir)
+func countBlocks(fsys vfs.FS, dir string, total *int) error {
+	entries, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	for _, e := range entries {
 		if e.Dir && err == nil {
-			err = countBlocks(f, dir+"/"+e.Name, total)
+			err = countBlocks(fsys, dir+"/"+e.Name, total)
 		} else if parseBlockFileName(e.Name).kind == metaFile {
 			*total++
 		}
@@ -49,12 +51,11 @@ func ClusterMismatchHint(volumes []string, blocks int) string {
 	if blocks == 0 {
 		return fmt.Sprintf("\n%s: it holds no blocks. Remove %s and restart the DataNode", dirs, remove)
 	}
-	return fmt.Sprintf(
-		"\nThe NameNode has probably been reformatted. %d blocks of the old cluster's files are in %s.\n  To recover these files, start the NameNode with its old directory (dfs.namenode.name.dir).\n  To discard them, remove %s and restart the DataNode",
-		blocks,
-		dirs,
-		remove,
-	)
+	return fmt.Sprintf("\nThe NameNode has probably been reformatted. "+
+		"%d blocks of the old cluster's files are in %s.\n"+
+		"  To recover these files, start the NameNode with its old directory (dfs.namenode.name.dir).\n"+
+		"  To discard them, remove %s and restart the DataNode",
+		blocks, dirs, remove)
 }
 
 // clusterMismatchError returns the error for a volume whose cluster ID differs from the NameNode's.

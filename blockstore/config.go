@@ -54,7 +54,8 @@ type Reservation struct {
 }
 
 func (r Reservation) reservedBytes(capacity int64) int64 {
-	relative := capacity/100*r.Percent + capacity%100*r.Percent/100 // divide before multiplying to avoid overflow
+	// Divide before multiplying, to avoid overflow.
+	relative := capacity/100*r.Percent + capacity%100*r.Percent/100
 	if r.Smaller {
 		return min(r.Bytes, relative)
 	}
@@ -120,8 +121,16 @@ type VolumeState struct {
 
 // Report converts the volume's state to the storage report that heartbeats carry.
 func (v VolumeState) Report() dfs.StorageReport {
-	return dfs.StorageReport{UUID: v.Storage, Type: v.Type, Failed: v.Err != nil,
-		Capacity: v.Capacity, Used: v.Used, Remaining: v.Free, PoolUsed: v.Used, NonDFS: v.NonDFS}
+	return dfs.StorageReport{
+		UUID:      v.Storage,
+		Type:      v.Type,
+		Failed:    v.Err != nil,
+		Capacity:  v.Capacity,
+		Used:      v.Used,
+		Remaining: v.Free,
+		PoolUsed:  v.Used,
+		NonDFS:    v.NonDFS,
+	}
 }
 
 // Replica is a snapshot of the state of one block replica in the store.
@@ -143,6 +152,7 @@ func (c Config) Validate() error {
 	addError := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("blockstore: "+format, args...))
 	}
+
 	if c.FS == nil {
 		addError("FS is not set")
 	}
@@ -152,20 +162,23 @@ func (c Config) Validate() error {
 	if len(c.Volumes) > maxVolumes {
 		addError("%d volumes, more than %d", len(c.Volumes), maxVolumes)
 	}
+
 	seen := map[string]bool{}
-	for _, v := range c.Volumes {
-		if v.Dir == "" {
+	for _, vol := range c.Volumes {
+		if vol.Dir == "" {
 			addError("a volume without a directory")
-		} else if seen[v.Label()] {
-			addError("volume %s is listed twice", v.Label())
+		} else if seen[vol.Label()] {
+			addError("volume %s is listed twice", vol.Label())
 		}
-		seen[v.Label()] = true
-		if v.Capacity < 0 {
-			addError("volume %s has a capacity of %d bytes", v.Label(), v.Capacity)
+		seen[vol.Label()] = true
+		if vol.Capacity < 0 {
+			addError("volume %s has a capacity of %d bytes", vol.Label(), vol.Capacity)
 		}
 	}
+
 	if c.Cluster.ClusterID == "" || c.Cluster.PoolID == "" {
-		addError("Cluster needs a cluster id and a block pool id, got %q and %q", c.Cluster.ClusterID, c.Cluster.PoolID)
+		addError("Cluster needs a cluster id and a block pool id, got %q and %q",
+			c.Cluster.ClusterID, c.Cluster.PoolID)
 	}
 	if c.Reserved < 0 {
 		addError("Reserved is %d bytes", c.Reserved)

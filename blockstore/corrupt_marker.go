@@ -44,14 +44,16 @@ func (s *Store) MarkCorrupt(b dfs.Block) {
 	sh := s.shardForBlock(b.ID)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	e, ok := sh.final[b.ID]
-	if !ok || e.genStamp != b.GenStamp {
+
+	entry, ok := sh.final[b.ID]
+	if !ok || entry.genStamp != b.GenStamp {
 		return
 	}
-	e.corrupt = true
-	e.refuted = true
-	s.putFinalizedReplicaLocked(sh, b.ID, e)
-	s.scheduleCorruptMarkerUpdate(s.volumes()[e.vol], b.ID)
+
+	entry.corrupt = true
+	entry.refuted = true
+	s.putFinalizedReplicaLocked(sh, b.ID, entry)
+	s.scheduleCorruptMarkerUpdate(s.volumes()[entry.vol], b.ID)
 }
 
 // markVerifiedReplicaHealthy clears the corrupt flag of a replica that has passed checksum
@@ -60,9 +62,11 @@ func (s *Store) markVerifiedReplicaHealthy(id dfs.BlockID, verified finalizedEnt
 	sh := s.shardForBlock(id)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	if sh.final[id] != verified {
 		return
 	}
+
 	verified.corrupt = false
 	s.putFinalizedReplicaLocked(sh, id, verified)
 	s.scheduleCorruptMarkerUpdate(s.volumes()[verified.vol], id)
@@ -74,9 +78,9 @@ func (s *Store) CorruptReplicas() []dfs.Block {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.RLock()
-		for id, e := range sh.final {
-			if e.corrupt {
-				blocks = append(blocks, e.info(s, id).Block)
+		for id, entry := range sh.final {
+			if entry.corrupt {
+				blocks = append(blocks, entry.info(s, id).Block)
 			}
 		}
 		sh.mu.RUnlock()
@@ -85,46 +89,50 @@ func (s *Store) CorruptReplicas() []dfs.Block {
 }
 
 // corruptionMarkerFileSuffix returns the name suffix of the file that should mark a block's replica
-// on v as corrupt, or "" if the replica is not corrupt.
-func (s *Store) corruptionMarkerFileSuffix(v *volume, id dfs.BlockID) string {
+// on vol as corrupt, or "" if the replica is not corrupt.
+func (s *Store) corruptionMarkerFileSuffix(vol *volume, id dfs.BlockID) string {
 	sh := s.shardForBlock(id)
 	sh.mu.RLock()
 	defer sh.mu.RUnlock()
-	e := sh.final[id]
+
+	entry := sh.final[id]
 	if r := sh.active[id]; r != nil {
 		r.mu.Lock()
-		e = finalizedEntry{vol: r.vol.index, corrupt: r.corrupt, refuted: r.refuted}
+		entry = finalizedEntry{vol: r.vol.index, corrupt: r.corrupt, refuted: r.refuted}
 		r.mu.Unlock()
 	}
+
 	switch {
-	case !e.corrupt || e.vol != v.index:
+	case !entry.corrupt || entry.vol != vol.index:
 		return ""
-	case e.refuted:
+	case entry.refuted:
 		return wrongDataSuffix
 	}
 	return failedSuffix
 }
 
-// scheduleCorruptMarkerUpdate asynchronously creates or removes the files on volume v that mark a
-// block's replica as corrupt, to match its state in memory. The caller may hold any lock. If the
-// update fails, RetryDeletions repeats it.
-func (s *Store) scheduleCorruptMarkerUpdate(v *volume, id dfs.BlockID) {
+// scheduleCorruptMarkerUpdate asynchronously creates or removes the files on vol that mark a
+// block's replica as corrupt, to match the replica's state in memory. The caller may hold any lock.
+// If the update fails, RetryDeletions repeats it.
+func (s *Store) scheduleCorruptMarkerUpdate(vol *volume, id dfs.BlockID) {
 	s.notifier.enqueueCallback(func() {
-		want := s.corruptionMarkerFileSuffix(v, id)
-		if v.failureCause() != nil {
+		want := s.corruptionMarkerFileSuffix(vol, id)
+		if vol.failureCause() != nil {
 			return // keep the corruption marker files of a failed volume
 		}
-		if !v.isUnresponsive() {
-			err := v.runUnlessStalled(func() error { return v.updateCorruptionMarkerFile(id, want) })
+
+		if !vol.isUnresponsive() {
+			err := vol.runUnlessStalled(func() error { return vol.updateCorruptionMarkerFile(id, want) })
 			if err == nil {
 				return
 			}
-			_ = s.handleIOError(v, "mark "+id.String(), err) // probes the volume
+			_ = s.handleIOError(vol, "mark "+id.String(), err) // probes the volume
 		}
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		if !slices.Contains(v.outdatedMarkers, id) {
-			v.outdatedMarkers = append(v.outdatedMarkers, id)
+
+		vol.mu.Lock()
+		defer vol.mu.Unlock()
+		if !slices.Contains(vol.outdatedMarkers, id) {
+			vol.outdatedMarkers = append(vol.outdatedMarkers, id)
 		}
 	})
 }
@@ -148,11 +156,13 @@ func (v *volume) updateCorruptionMarkerFile(id dfs.BlockID, suffix string) error
 		}
 		changed = err == nil
 	} else if v.hasCorruptionMarker(id) {
-		// Make the replica's removal durable first, or a power failure could bring it back unmarked.
+		// Make the replica's removal durable first. Otherwise a power failure could bring the
+		// replica back unmarked.
 		if err := v.syncFinalizedDir(id); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
+
 	for _, other := range []string{failedSuffix, wrongDataSuffix} {
 		if other == suffix {
 			continue
@@ -163,6 +173,7 @@ func (v *volume) updateCorruptionMarkerFile(id dfs.BlockID, suffix string) error
 		}
 		changed = changed || err == nil
 	}
+
 	if !changed {
 		return nil
 	}
@@ -181,15 +192,16 @@ func (v *volume) createCorruptionMarkerFile(name string) error {
 }
 
 // loadCorruptionMarkerFiles restores the corrupt flag of each replica that has a corruption marker
-// file on volume v. It deletes the markers of replicas that are no longer on v.
-func (s *Store) loadCorruptionMarkerFiles(v *volume) error {
-	markers, err := v.fs.ReadDir(v.corruptMarkerDir())
+// file on vol. It deletes the markers of replicas that are no longer on vol.
+func (s *Store) loadCorruptionMarkerFiles(vol *volume) error {
+	markers, err := vol.fs.ReadDir(vol.corruptMarkerDir())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
+
 	for _, marker := range markers {
 		digits, _, _ := strings.Cut(marker.Name, ".")
 		number, err := strconv.ParseInt(digits, 10, 64)
@@ -200,8 +212,9 @@ func (s *Store) loadCorruptionMarkerFiles(v *volume) error {
 		if _, err := s.findDeferredReplica(id); err != nil {
 			continue // resumeLoad applies the marker
 		}
+
 		if r, err := s.lookupAndLockReplica(id); err == nil {
-			if r.vol == v {
+			if r.vol == vol {
 				r.mu.Lock()
 				r.corrupt = true
 				r.refuted = r.refuted || strings.HasSuffix(marker.Name, wrongDataSuffix)
@@ -209,7 +222,7 @@ func (s *Store) loadCorruptionMarkerFiles(v *volume) error {
 			}
 			s.unlockReplica(r)
 		}
-		s.scheduleCorruptMarkerUpdate(v, id)
+		s.scheduleCorruptMarkerUpdate(vol, id)
 	}
 	return nil
 }

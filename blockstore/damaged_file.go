@@ -35,7 +35,8 @@ func (v *volume) addRemedy(err error) error {
 		const condition = "Check the disk and its cable. If the error persists"
 		return fmt.Errorf("%w%s", err, v.adviseMovingAside(condition, failed.Path))
 	case errors.Is(failed, syscall.EISDIR): // Docker creates a directory for a missing file to mount
-		return fmt.Errorf("%w. To repair the volume, remove that directory if it is empty, and restart the DataNode", err)
+		return fmt.Errorf("%w. To repair the volume, "+
+			"remove that directory if it is empty, and restart the DataNode", err)
 	case errors.Is(failed, fs.ErrPermission):
 		return fmt.Errorf("%w. The files of a volume must belong to the DataNode's user: change their owner "+
 			"with chown -R, and restart the DataNode", err)

@@ -20,26 +20,31 @@ type deferredLoad struct {
 }
 
 // addReplica defers a block, with an upper bound of its length. logged may be nil.
-func (d *deferredLoad) addReplica(v *volume, f *blockFiles, logged *loggedReplica) {
-	b := dfs.Block{ID: f.id, Length: max(0, f.data[inRBW], f.data[inFinalized])}
-	if i := f.indexOfNewestMetaFile(); i >= 0 {
-		b.GenStamp = f.metas[i].genStamp
+func (d *deferredLoad) addReplica(vol *volume, files *blockFiles, logged *loggedReplica) {
+	block := dfs.Block{ID: files.id, Length: max(0, files.data[inRBW], files.data[inFinalized])}
+	if i := files.indexOfNewestMetaFile(); i >= 0 {
+		block.GenStamp = files.metas[i].genStamp
 	}
 	if logged != nil {
-		b.GenStamp = logged.genStamp
-		b.Length = max(b.Length, logged.records[len(logged.records)-1].end())
+		block.GenStamp = logged.genStamp
+		block.Length = max(block.Length, logged.records[len(logged.records)-1].end())
 	}
-	d.replicas[b.ID] = Replica{Block: b, State: dfs.ReplicaRWR, Storage: v.storage, Visible: b.Length}
+	d.replicas[block.ID] = Replica{
+		Block:   block,
+		State:   dfs.ReplicaRWR,
+		Storage: vol.storage,
+		Visible: block.Length,
+	}
 }
 
 // findDeferredReplica returns a replica that a volume has yet to load, and the error for an access
 // to it; the error is nil if there is no such replica. Call it before searching the replica map, or
 // a replica that is being loaded could be missed in both.
 func (s *Store) findDeferredReplica(id dfs.BlockID) (Replica, error) {
-	for _, v := range s.volumes() {
-		if d := v.deferred.Load(); d != nil {
+	for _, vol := range s.volumes() {
+		if d := vol.deferred.Load(); d != nil {
 			if r, ok := d.replicas[id]; ok {
-				return r, &dfs.Error{Kind: dfs.Other, Op: "load " + id.String(), Path: v.name, Err: d.cause}
+				return r, &dfs.Error{Kind: dfs.Other, Op: "load " + id.String(), Path: vol.name, Err: d.cause}
 			}
 		}
 	}
@@ -49,28 +54,33 @@ func (s *Store) findDeferredReplica(id dfs.BlockID) (Replica, error) {
 // recoverSuspects recovers the blocks that a crash left in an intermediate state. It defers those
 // for which resources are lacking, and those in unreplayed, whose replay has failed with replayErr.
 func (s *Store) recoverSuspects(
-	v *volume, suspects map[dfs.BlockID]*blockFiles, unreplayed []*loggedReplica, replayErr error,
+	vol *volume, suspects map[dfs.BlockID]*blockFiles, unreplayed []*loggedReplica, replayErr error,
 ) error {
-	d := &deferredLoad{
-		replicas: map[dfs.BlockID]Replica{}, needsReplay: replayErr != nil, cause: replayErr,
+	deferred := &deferredLoad{
+		replicas:    map[dfs.BlockID]Replica{},
+		needsReplay: replayErr != nil,
+		cause:       replayErr,
 	}
 	for _, r := range unreplayed {
-		d.addReplica(v, suspects[r.id], r)
+		deferred.addReplica(vol, suspects[r.id], r)
 		delete(suspects, r.id)
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(suspects)) {
-		if err := s.recoverReplicaFromFiles(v, suspects[id]); isOutOfResources(err) {
-			d.addReplica(v, suspects[id], nil)
-			d.cause = err
+		if err := s.recoverReplicaFromFiles(vol, suspects[id]); isOutOfResources(err) {
+			deferred.addReplica(vol, suspects[id], nil)
+			deferred.cause = err
 		} else if err != nil {
 			return fmt.Errorf("blockstore: load %s: %w", id, err)
 		}
 	}
-	if d.cause == nil {
-		v.deferred.Store(nil)
-	} else if v.deferred.Swap(d) == nil {
-		v.wal.reportError(fmt.Errorf("%d replicas are unavailable, and the volume takes no new ones, "+
-			"until there is enough space and file descriptors to recover them: %w", len(d.replicas), d.cause))
+
+	if deferred.cause == nil {
+		vol.deferred.Store(nil)
+	} else if vol.deferred.Swap(deferred) == nil {
+		vol.wal.reportError(fmt.Errorf("%d replicas are unavailable, and the volume takes no new ones, "+
+			"until there is enough space and file descriptors to recover them: %w",
+			len(deferred.replicas), deferred.cause))
 	}
 	return nil
 }
@@ -79,51 +89,56 @@ func (s *Store) recoverSuspects(
 // descriptors. It returns the replicas that it has loaded, which the NameNode must be told of. For
 // one that was a duplicate, it returns the replica that stays in service.
 func (s *Store) LoadDeferredReplicas() (loaded []Replica) {
-	for _, v := range s.volumes() {
-		if v.deferred.Load() != nil {
-			loaded = append(loaded, s.retryDeferredLoad(v)...)
+	for _, vol := range s.volumes() {
+		if vol.deferred.Load() != nil {
+			loaded = append(loaded, s.retryDeferredLoad(vol)...)
 		}
 	}
 	return loaded
 }
 
-func (s *Store) retryDeferredLoad(v *volume) (loaded []Replica) {
+func (s *Store) retryDeferredLoad(vol *volume) (loaded []Replica) {
 	s.reconfigMu.Lock()
 	defer s.reconfigMu.Unlock()
-	d := v.deferred.Load()
-	if d == nil || s.closed.Load() || v.failureCause() != nil {
+
+	deferred := vol.deferred.Load()
+	if deferred == nil || s.closed.Load() || vol.failureCause() != nil {
 		return nil
 	}
-	v.lifecycle.Store(volumeLoading)
-	defer v.lifecycle.Store(volumeInService)
-	if err := s.resumeLoad(v, d); err != nil && !isOutOfResources(err) {
-		s.failVolume(v, v.addRemedy(err))
+
+	vol.lifecycle.Store(volumeLoading)
+	defer vol.lifecycle.Store(volumeInService)
+	if err := s.resumeLoad(vol, deferred); err != nil && !isOutOfResources(err) {
+		s.failVolume(vol, vol.addRemedy(err))
 	}
-	for _, id := range slices.Sorted(maps.Keys(d.replicas)) {
+
+	for _, id := range slices.Sorted(maps.Keys(deferred.replicas)) {
 		_, err := s.findDeferredReplica(id)
-		if r, ok := s.getLoadedReplica(id); ok && (r.Storage == v.storage || err == nil) {
+		if r, ok := s.getLoadedReplica(id); ok && (r.Storage == vol.storage || err == nil) {
 			loaded = append(loaded, r)
 		}
 	}
 	return loaded
 }
 
-func (s *Store) resumeLoad(v *volume, d *deferredLoad) (err error) {
+func (s *Store) resumeLoad(vol *volume, deferred *deferredLoad) (err error) {
 	var replayed replayResult
-	if d.needsReplay {
-		if replayed, err = v.wal.replay(); err != nil {
+	if deferred.needsReplay {
+		if replayed, err = vol.wal.replay(); err != nil {
 			return fmt.Errorf("blockstore: replay the write-ahead log: %w", err)
 		}
 	}
+
 	suspects := map[dfs.BlockID]*blockFiles{}
-	for _, id := range slices.Sorted(maps.Keys(d.replicas)) {
-		if suspects[id], err = v.findBlockFiles(id); err != nil {
+	for _, id := range slices.Sorted(maps.Keys(deferred.replicas)) {
+		if suspects[id], err = vol.findBlockFiles(id); err != nil {
 			return err
 		}
 	}
-	if err := s.recoverSuspects(v, suspects, nil, nil); err != nil {
+	if err := s.recoverSuspects(vol, suspects, nil, nil); err != nil {
 		return err
 	}
-	s.removeReplayedSegments(v, replayed)
-	return s.loadCorruptionMarkerFiles(v)
+
+	s.removeReplayedSegments(vol, replayed)
+	return s.loadCorruptionMarkerFiles(vol)
 }

@@ -41,25 +41,29 @@ func (v *volume) listUndeletedFiles(id dfs.BlockID) []undeletedFile {
 // RetryDeletions tries again to remove the replica files that earlier deletions failed to remove.
 // It also repeats the failed updates of corruption markers, and removes leftover temporary files.
 func (s *Store) RetryDeletions() {
-	for _, v := range s.volumes() {
-		if v.isUnresponsive() {
+	for _, vol := range s.volumes() {
+		if vol.isUnresponsive() {
 			continue
 		}
-		v.mu.Lock()
-		blocks, markers := slices.Sorted(maps.Keys(v.undeleted)), v.outdatedMarkers
-		v.outdatedMarkers = nil
-		v.mu.Unlock()
+
+		vol.mu.Lock()
+		blocks, markers := slices.Sorted(maps.Keys(vol.undeleted)), vol.outdatedMarkers
+		vol.outdatedMarkers = nil
+		vol.mu.Unlock()
+
 		for _, id := range markers {
-			s.scheduleCorruptMarkerUpdate(v, id)
+			s.scheduleCorruptMarkerUpdate(vol, id)
 		}
 		for _, id := range blocks {
-			if v.failureCause() == nil { // skip a failed volume; its next startup scan finds the file again
+			// Skip a failed volume; its next startup scan finds the file again.
+			if vol.failureCause() == nil {
 				// The error was reported when the deletion first failed.
-				_ = v.runUnlessStalled(func() error { return v.finishDeletions(id) })
+				_ = vol.runUnlessStalled(func() error { return vol.finishDeletions(id) })
 			}
 		}
-		if v.failureCause() == nil && v.temps.hasLeftovers() {
-			_ = v.runUnlessStalled(v.temps.removeLeftovers) // the next call tries again
+
+		if vol.failureCause() == nil && vol.temps.hasLeftovers() {
+			_ = vol.runUnlessStalled(vol.temps.removeLeftovers) // the next call tries again
 		}
 	}
 }
@@ -70,23 +74,25 @@ func (v *volume) finishDeletions(id dfs.BlockID) error {
 	if len(v.listUndeletedFiles(id)) == 0 {
 		return nil
 	}
+
 	v.quarantine.io.Lock()
 	defer v.quarantine.io.Unlock()
-	for _, f := range v.listUndeletedFiles(id) {
+	for _, file := range v.listUndeletedFiles(id) {
 		remove := v.fs.Remove
-		if f.quarantine {
+		if file.quarantine {
 			remove = v.quarantineFileLocked
 		}
-		err := remove(f.name)
+		err := remove(file.name)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
-		if err == nil && f.quarantine {
+		if err == nil && file.quarantine {
 			err = v.syncQuarantine()
 		}
 		if err != nil {
 			return err
 		}
+
 		v.mu.Lock()
 		v.undeleted[id] = v.undeleted[id][1:]
 		if len(v.undeleted[id]) == 0 {

@@ -11,14 +11,15 @@ import (
 )
 
 // ScanDirectories compares the volume's finalized replicas with its directories, like
-// DirectoryScanner in HDFS. It verifies each replica whose files are missing or have the wrong size,
-// which passes it to OnCorrupt unless it has merely changed during the scan.
+// DirectoryScanner in HDFS. It verifies each replica whose files are missing or have the wrong
+// size. That passes the replica to OnCorrupt, unless it has merely changed during the scan.
 func (sc *Scrubber) ScanDirectories(ctx context.Context) {
 	byDir := map[string][]dfs.BlockID{}
 	for _, id := range sc.ReplicasCreatedAfter(0) {
 		dir := sc.v.replicaDirPath(id, inFinalized)
 		byDir[dir] = append(byDir[dir], id)
 	}
+
 	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
 		if ctx.Err() != nil || sc.Err() != nil {
 			return
@@ -32,10 +33,12 @@ func (sc *Scrubber) scanDirectory(ctx context.Context, dir string, ids []dfs.Blo
 	if isOutOfResources(err) { // after any other error, all replicas of the directory are suspect
 		return
 	}
+
 	sizes := make(map[string]int64, len(entries))
 	for _, e := range entries {
 		sizes[e.Name] = e.Size
 	}
+
 	for _, id := range ids {
 		r, _ := sc.s.getLoadedReplica(id)
 		if r.State != dfs.ReplicaFinalized || r.Corrupt {

@@ -48,34 +48,36 @@ func (f *cachedFiles) close() error {
 
 // takeCachedFiles removes a replica's open data and meta files from the file descriptor cache and
 // returns them, if they are cached.
-func (sh *shard) takeCachedFiles(id dfs.BlockID, e finalizedEntry) (h cachedFiles, ok bool) {
+func (sh *shard) takeCachedFiles(id dfs.BlockID, entry finalizedEntry) (files cachedFiles, ok bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	for i := range sh.fileCache {
-		if x := &sh.fileCache[i]; x.data != nil && x.id == id && x.version == e {
-			h, *x = *x, cachedFiles{}
-			return h, true
+		if slot := &sh.fileCache[i]; slot.data != nil && slot.id == id && slot.version == entry {
+			files, *slot = *slot, cachedFiles{}
+			return files, true
 		}
 	}
-	return h, false
+	return files, false
 }
 
 // cacheFiles adds a replica's open files to the descriptor cache. It returns the files that the
 // caller must close: an evicted entry, or the given files if they can no longer be cached.
-func (sh *shard) cacheFiles(h cachedFiles, budget *cacheBudget) (old cachedFiles) {
+func (sh *shard) cacheFiles(files cachedFiles, budget *cacheBudget) (old cachedFiles) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if now, ok := sh.final[h.id]; !ok || now != h.version || sh.closed {
-		return h
+
+	if current, ok := sh.final[files.id]; !ok || current != files.version || sh.closed {
+		return files
 	}
 
 	sh.mayCache = sh.mayCache || budget.admitShard()
 	if !sh.mayCache {
-		return h
+		return files
 	}
 
 	sh.lastCacheSlot = (sh.lastCacheSlot + 1) % cachedFilesPerShard
-	old, sh.fileCache[sh.lastCacheSlot] = sh.fileCache[sh.lastCacheSlot], h
+	old, sh.fileCache[sh.lastCacheSlot] = sh.fileCache[sh.lastCacheSlot], files
 	return old
 }
 
@@ -85,10 +87,11 @@ func (s *Store) removeFinalizedReplicaLocked(sh *shard, id dfs.BlockID) (files [
 	s.toggleInDigest(id, sh.final[id])
 	delete(sh.final, id)
 	s.revokeSharedFiles(id)
+
 	for i := range sh.fileCache {
-		if x := &sh.fileCache[i]; x.data != nil && x.id == id {
-			files = append(files, *x)
-			*x = cachedFiles{}
+		if slot := &sh.fileCache[i]; slot.data != nil && slot.id == id {
+			files = append(files, *slot)
+			*slot = cachedFiles{}
 		}
 	}
 	return files

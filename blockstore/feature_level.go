@@ -8,7 +8,8 @@ import (
 )
 
 // featureLevelProperty, in a volume's VERSION file, is the feature level that is needed to use the
-// volume. It is set before the first write-ahead log, and raised before any format of a later level.
+// volume. It is set before the first write-ahead log, and raised before any format of a later
+// level.
 const featureLevelProperty = "featureLevel"
 
 // checkFeatureLevel rejects a volume that holds formats of a newer release.
@@ -17,6 +18,7 @@ func (v *volume) checkFeatureLevel(version javaProperties) error {
 	if !ok {
 		return nil
 	}
+
 	level, err := strconv.ParseUint(text, 10, 32)
 	if err != nil {
 		name := path.Join(v.dir, "current", versionFile)
@@ -35,10 +37,12 @@ func (v *volume) recordFeatureLevel(level feature.Level) error {
 	if err != nil {
 		return err
 	}
+
 	recorded, err := strconv.ParseUint(version[featureLevelProperty], 10, 32)
 	if err == nil && feature.Level(recorded) >= level {
 		return v.fs.SyncDir(path.Dir(name)) // an earlier attempt may have stopped before this
 	}
+
 	version[featureLevelProperty] = strconv.FormatUint(uint64(level), 10)
 	return v.writeProperties(name, version)
 }

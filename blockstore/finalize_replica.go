@@ -16,13 +16,13 @@ func (w *Writer) Finalize() (Replica, error) {
 		return w.finalizeReplacementReplica(dfs.ReplicaFinalized, inFinalized)
 	}
 
-	var x Replica
+	var finalized Replica
 	logged, err := w.s.syncThroughWALLocked(r, true)
 	if err == nil {
-		x, err = w.s.finalizeDurableReplicaLocked(r, logged)
+		finalized, err = w.s.finalizeDurableReplicaLocked(r, logged)
 	}
 	w.s.unlockReplica(r)
-	return x, err
+	return finalized, err
 }
 
 // finalizeLocked syncs a replica whose files are open and moves it to finalized/.
@@ -37,7 +37,8 @@ func (s *Store) finalizeLocked(r *replica) (Replica, error) {
 // write-ahead log has recorded the finalization, so the new names need no sync.
 func (s *Store) finalizeDurableReplicaLocked(r *replica, logged bool) (Replica, error) {
 	if err := s.moveToFinalizedLocked(r, !logged); err != nil {
-		err = s.handleIOErrorInDir(r.vol, r.vol.replicaDirPath(r.id, inFinalized), "finalize "+r.id.String(), err)
+		dir := r.vol.replicaDirPath(r.id, inFinalized)
+		err = s.handleIOErrorInDir(r.vol, dir, "finalize "+r.id.String(), err)
 		return Replica{}, s.markReplicaUnusableLocked(r, "finalize", err)
 	}
 	return r.markFinalizedLocked(), nil
@@ -47,6 +48,7 @@ func (s *Store) finalizeDurableReplicaLocked(r *replica, logged bool) (Replica, 
 func (r *replica) markFinalizedLocked() Replica {
 	r.removePartialChunkChecksumFileLocked()
 	r.closeFilesLocked()
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.updateSpaceUsageLocked(r.received, r.received)
@@ -57,19 +59,19 @@ func (r *replica) markFinalizedLocked() Replica {
 // only finalized/: if the files reappear in rbw/ after a power failure, startup deletes those
 // names.
 func (s *Store) moveToFinalizedLocked(r *replica, syncDir bool) error {
-	v := r.vol
-	if err := v.createFinalizedDirIfMissing(r.id); err != nil {
+	vol := r.vol
+	if err := vol.createFinalizedDirIfMissing(r.id); err != nil {
 		return err
 	}
 
-	if err := v.fs.Rename(r.metaPath(), v.metaPath(r.id, r.genStamp, inFinalized)); err != nil {
+	if err := vol.fs.Rename(r.metaPath(), vol.metaPath(r.id, r.genStamp, inFinalized)); err != nil {
 		return err
 	}
-	if err := v.fs.Rename(r.dataPath(), v.dataPath(r.id, inFinalized)); err != nil {
+	if err := vol.fs.Rename(r.dataPath(), vol.dataPath(r.id, inFinalized)); err != nil {
 		return err
 	}
 	if syncDir {
-		if err := v.syncFinalizedDir(r.id); err != nil {
+		if err := vol.syncFinalizedDir(r.id); err != nil {
 			return err
 		}
 	}
@@ -101,13 +103,13 @@ func (w *Writer) ToRBW() (Replica, error) {
 		return Replica{}, err
 	}
 
-	v := r.vol
-	err := v.fs.Rename(r.metaPath(), v.metaPath(r.id, r.genStamp, inRBW))
+	vol := r.vol
+	err := vol.fs.Rename(r.metaPath(), vol.metaPath(r.id, r.genStamp, inRBW))
 	if err == nil {
-		err = v.fs.Rename(r.dataPath(), v.dataPath(r.id, inRBW))
+		err = vol.fs.Rename(r.dataPath(), vol.dataPath(r.id, inRBW))
 	}
 	if err == nil {
-		err = v.syncReplicaDir(r.id, inRBW)
+		err = vol.syncReplicaDir(r.id, inRBW)
 	}
 	if err != nil {
 		return Replica{}, w.s.markReplicaUnusableLocked(r, "convert", err)
@@ -115,6 +117,7 @@ func (w *Writer) ToRBW() (Replica, error) {
 
 	r.dir, r.dirSynced = inRBW, true
 	r.closeFilesLocked()
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.updateSpaceUsageLocked(r.received, r.received)

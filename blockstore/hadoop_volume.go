@@ -27,17 +27,20 @@ func (v *volume) adoptFromHadoop() error {
 		return err
 	}
 	v.usedByHadoop = !v.hasFeatureLevel // Hadoop drops the properties that it does not know
+
 	// Hadoop would trust its lists from the last shutdown, instead of scanning the volume.
 	for _, cache := range []string{"replicas", "dfsUsed"} {
 		if err := v.removeDurably(path.Join(v.pool, cache)); err != nil {
 			return err
 		}
 	}
+
 	name := path.Join(v.dir, "current", adoptedVersionFile)
 	adopted, err := vfs.ReadFile(v.fs, name, 64<<10)
 	if (err != nil && !errors.Is(err, fs.ErrNotExist)) || bytes.Equal(adopted, version) {
 		return err
 	}
+
 	// The watermark may stem from an import that was rolled back. It would fence the next one.
 	if err := v.removeDurably(v.epochAndTxIDFilePath()); err != nil {
 		return err
@@ -65,6 +68,7 @@ func (r *replica) mergePartialChunkChecksumLocked() (err error) {
 	if !usable || !r.tail.dirty || r.syncFailed {
 		return nil
 	}
+
 	defer r.closeFilesLocked()
 	if r.data, err = r.vol.fs.OpenWrite(r.dataPath()); err != nil {
 		return err
@@ -72,6 +76,7 @@ func (r *replica) mergePartialChunkChecksumLocked() (err error) {
 	if r.meta, err = r.vol.fs.OpenWrite(r.metaPath()); err != nil {
 		return err
 	}
+
 	if err := r.data.Sync(); err != nil {
 		return err
 	}
@@ -82,14 +87,15 @@ func (r *replica) mergePartialChunkChecksumLocked() (err error) {
 }
 
 // addMissingChecksums computes checksums for a replica that Hadoop has stored with the checksum
-// type NULL, as Delta Lake and Spark ask it to. The meta file m then has only a header. It is
-// replaced atomically by one that Hadoop can also read, and m is updated. Other replicas are left
-// alone.
-func (v *volume) addMissingChecksums(id dfs.BlockID, m *metaFileInfo, dataDir replicaDir) error {
-	if m.size != metaHeaderSize {
+// type NULL, as Delta Lake and Spark ask it to. The meta file then has only a header. It is
+// replaced atomically by one that Hadoop can also read, and metaInfo is updated. Other replicas are
+// left alone.
+func (v *volume) addMissingChecksums(id dfs.BlockID, metaInfo *metaFileInfo, dataDir replicaDir) error {
+	if metaInfo.size != metaHeaderSize {
 		return nil
 	}
-	name := v.metaPath(id, m.genStamp, m.dir)
+
+	name := v.metaPath(id, metaInfo.genStamp, metaInfo.dir)
 	header, err := vfs.ReadFile(v.fs, name, metaHeaderSize)
 	if err != nil || len(header) < metaHeaderSize || dfs.ChecksumType(header[2]) != dfs.ChecksumNull {
 		return err
@@ -99,6 +105,7 @@ func (v *volume) addMissingChecksums(id dfs.BlockID, m *metaFileInfo, dataDir re
 	if err != nil {
 		return err
 	}
+
 	data, err := v.fs.Open(v.dataPath(id, dataDir))
 	if err != nil {
 		return err
@@ -108,21 +115,23 @@ func (v *volume) addMissingChecksums(id dfs.BlockID, m *metaFileInfo, dataDir re
 	if err != nil {
 		return err
 	}
+
 	meta, chunk := header, make([]byte, sum.chunk)
-	in := bufio.NewReaderSize(io.NewSectionReader(data, 0, length), 1<<20)
+	reader := bufio.NewReaderSize(io.NewSectionReader(data, 0, length), 1<<20)
 	for left := length; left > 0; left -= sum.chunk {
 		chunk = chunk[:min(left, sum.chunk)]
-		if _, err := io.ReadFull(in, chunk); err != nil {
+		if _, err := io.ReadFull(reader, chunk); err != nil {
 			return err
 		}
 		meta = binary.BigEndian.AppendUint32(meta, sum.computeCRC(chunk))
 	}
+
 	err = v.publish(name, func(w io.Writer) error {
 		_, err := w.Write(meta)
 		return err
 	})
 	if err == nil {
-		m.size = int64(len(meta))
+		metaInfo.size = int64(len(meta))
 	}
 	return err
 }

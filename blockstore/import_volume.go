@@ -13,44 +13,47 @@ import (
 	"redoubt/vfs"
 )
 
-// ImportVolume copies the replicas of a volume that is not in service to volumes of the same storage
-// type, and returns their number. The source may belong to another DataNode of the cluster, and
-// keeps its replicas. Those that the store already has are skipped, so an interrupted call can be
-// repeated. If some cannot be copied, it copies the others and returns an error.
+// ImportVolume copies the replicas of a volume that is not in service to volumes of the same
+// storage type, and returns their number. The source may belong to another DataNode of the cluster,
+// and keeps its replicas. Those that the store already has are skipped, so an interrupted call can
+// be repeated. If some cannot be copied, it copies the others and returns an error.
 //
 // Replicas that are older than the store's, or quarantined, are copied to the quarantine, and not
 // counted; see decideFate. Nothing else may write to the store during the call.
-func (s *Store) ImportVolume(ctx context.Context, c VolumeConfig) (copied int, err error) {
-	c.MustExist = true
-	source, err := Open(Config{FS: s.cfg.FS, Volumes: []VolumeConfig{c}, Cluster: s.cfg.Cluster})
+func (s *Store) ImportVolume(ctx context.Context, config VolumeConfig) (copied int, err error) {
+	config.MustExist = true
+	source, err := Open(Config{FS: s.cfg.FS, Volumes: []VolumeConfig{config}, Cluster: s.cfg.Cluster})
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, source.Close()) }()
+
 	var failures []error
 	from := source.volumes()[0]
-	for _, x := range source.Replicas(from.storage) {
+	for _, imported := range source.Replicas(from.storage) {
 		if err := ctx.Err(); err != nil {
 			return copied, err
 		}
-		own, _ := s.Lookup(x.Block.ID) // a replica on a failed volume is no reason to skip it
+
+		own, _ := s.Lookup(imported.Block.ID) // a replica on a failed volume is no reason to skip it
 		var err error
 		switch {
-		case isWorthImporting(x, own):
-			if err = s.importReplica(ctx, source, x, own); err == nil {
+		case isWorthImporting(imported, own):
+			if err = s.importReplica(ctx, source, imported, own); err == nil {
 				copied++
 			}
-		case x.Block.GenStamp < own.Block.GenStamp:
+		case imported.Block.GenStamp < own.Block.GenStamp:
 			dir := inRBW
-			if x.State == dfs.ReplicaFinalized {
+			if imported.State == dfs.ReplicaFinalized {
 				dir = inFinalized
 			}
-			err = s.copyToQuarantine(x.Block, from.fs, from.replicaPaths(x.Block, dir))
+			err = s.copyToQuarantine(imported.Block, from.fs, from.replicaPaths(imported.Block, dir))
 		}
 		if err != nil {
-			failures = append(failures, fmt.Errorf("%v: %w", x.Block, err))
+			failures = append(failures, fmt.Errorf("%v: %w", imported.Block, err))
 		}
 	}
+
 	for _, b := range from.listQuarantinedBlocks() {
 		if err := ctx.Err(); err != nil {
 			return copied, err
@@ -59,69 +62,84 @@ func (s *Store) ImportVolume(ctx context.Context, c VolumeConfig) (copied int, e
 			failures = append(failures, fmt.Errorf("quarantined %v: %w", b.id, err))
 		}
 	}
+
 	if len(failures) > 0 {
 		return copied, fmt.Errorf("blockstore: copied all but %d of the replicas of %s; first error: %w",
-			len(failures), c.Label(), failures[0])
+			len(failures), config.Label(), failures[0])
 	}
 	return copied, nil
 }
 
-// isWorthImporting reports whether x should replace own. own is zero if there is none.
-func isWorthImporting(x, own Replica) bool {
-	if x.Block.GenStamp != own.Block.GenStamp {
-		return x.Block.GenStamp > own.Block.GenStamp
+// isWorthImporting reports whether imported should replace own. own is zero if there is none.
+func isWorthImporting(imported, own Replica) bool {
+	if imported.Block.GenStamp != own.Block.GenStamp {
+		return imported.Block.GenStamp > own.Block.GenStamp
 	}
-	return own.Corrupt || x.Block.Length > own.Block.Length
+	return own.Corrupt || imported.Block.Length > own.Block.Length
 }
 
-// importReplica durably copies source's replica x, in place of own.
-func (s *Store) importReplica(ctx context.Context, source *Store, x, own Replica) error {
-	if x.Corrupt { // its checksums may match, and the copy would pass for healthy
+// importReplica durably copies a replica from source, in place of own.
+func (s *Store) importReplica(ctx context.Context, source *Store, imported, own Replica) error {
+	if imported.Corrupt { // its checksums may match, and the copy would pass for healthy
 		return dfs.Errorf(dfs.Corrupt, "the replica is corrupt")
 	}
-	r, err := source.OpenReader(ctx, ReadOptions{Block: x.Block, Length: x.Block.Length, Verify: true})
+
+	reader, err := source.OpenReader(ctx, ReadOptions{
+		Block:  imported.Block,
+		Length: imported.Block.Length,
+		Verify: true,
+	})
 	if err != nil {
 		return err
 	}
-	defer r.Close()
-	o := CreateOptions{Block: x.Block, Temporary: true, Replace: true, Expected: x.Block.Length}
-	o.Type = source.storageType(x)
-	o.Checksum, o.BytesPerChecksum = r.Checksum()
-	o.Shadow = x.State == dfs.ReplicaFinalized && own.State == dfs.ReplicaFinalized
-	w, err := s.Create(o)
+	defer reader.Close()
+
+	opts := CreateOptions{
+		Block:     imported.Block,
+		Temporary: true,
+		Replace:   true,
+		Expected:  imported.Block.Length,
+		Type:      source.storageType(imported),
+	}
+	opts.Checksum, opts.BytesPerChecksum = reader.Checksum()
+	opts.Shadow = imported.State == dfs.ReplicaFinalized && own.State == dfs.ReplicaFinalized
+	writer, err := s.Create(opts)
 	if err != nil {
 		return err
 	}
-	defer w.Close()
-	if err := copyReplica(ctx, w, r, nil); err != nil {
+	defer writer.Close()
+
+	if err := copyReplica(ctx, writer, reader, nil); err != nil {
 		return err
 	}
-	if x.State == dfs.ReplicaFinalized {
-		_, err = w.Finalize()
+	if imported.State == dfs.ReplicaFinalized {
+		_, err = writer.Finalize()
 		return err
 	}
-	if _, err := w.ToRBW(); err != nil {
+
+	if _, err := writer.ToRBW(); err != nil {
 		return err
 	}
+
 	// The copy proves no more about the block's length than the original.
-	w.r.mu.Lock()
-	defer w.r.mu.Unlock()
-	if x.State == dfs.ReplicaRWR {
-		w.r.markAwaitingRecoveryLocked()
+	writer.r.mu.Lock()
+	defer writer.r.mu.Unlock()
+	if imported.State == dfs.ReplicaRWR {
+		writer.r.markAwaitingRecoveryLocked()
 	}
-	w.r.endFailsChecksum = x.Cut
+	writer.r.endFailsChecksum = imported.Cut
 	return nil
 }
 
 // importQuarantinedBlock copies the replicas that another store has quarantined of a block.
-func (s *Store) importQuarantinedBlock(b quarantinedBlock) error {
-	for _, x := range b.listReplicas() {
-		files, r, err := b.findLongestReplica(x.GenStamp)
+func (s *Store) importQuarantinedBlock(block quarantinedBlock) error {
+	for _, quarantined := range block.listReplicas() {
+		files, longest, err := block.findLongestReplica(quarantined.GenStamp)
 		if err != nil {
 			return err
 		}
-		x.Length = r.written
-		if err := s.copyToQuarantine(x, b.vol.fs, files); err != nil {
+		quarantined.Length = longest.written
+		if err := s.copyToQuarantine(quarantined, block.vol.fs, files); err != nil {
 			return err
 		}
 	}
@@ -136,37 +154,43 @@ func (s *Store) copyToQuarantine(b dfs.Block, from vfs.FS, files replicaFiles) e
 	if r, err := s.openQuarantinedReader(ReadOptions{Block: b, Length: b.Length}); err == nil {
 		return r.Close()
 	}
-	v, err := s.chooseVolume(CreateOptions{Block: b, Expected: b.Length})
+
+	vol, err := s.chooseVolume(CreateOptions{Block: b, Expected: b.Length})
 	if err != nil {
 		return err
 	}
+
 	copyFile := func(source, target string) error {
 		f, err := from.Open(source)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
-		temp := path.Join(v.replicaDirPath(b.ID, inTmp), path.Base(target))
-		err = v.publish(temp, func(w io.Writer) error {
+
+		temp := path.Join(vol.replicaDirPath(b.ID, inTmp), path.Base(target))
+		err = vol.publish(temp, func(w io.Writer) error {
 			_, err := io.Copy(w, io.NewSectionReader(f, 0, math.MaxInt64))
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		return v.quarantineFile(temp)
+		return vol.quarantineFile(temp)
 	}
-	to := v.replicaPaths(b, inTmp)
+
+	to := vol.replicaPaths(b, inTmp)
 	if files.tail != "" {
 		if err := copyFile(files.tail, to.tail); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	return errors.Join(copyFile(files.data, to.data), copyFile(files.meta, to.meta), v.syncQuarantine())
+	return errors.Join(copyFile(files.data, to.data), copyFile(files.meta, to.meta), vol.syncQuarantine())
 }
 
 func (v *volume) replicaPaths(b dfs.Block, dir replicaDir) replicaFiles {
 	return replicaFiles{
-		v.dataPath(b.ID, dir), v.metaPath(b.ID, b.GenStamp, dir), v.partialChunkChecksumFilePath(b.ID),
+		data: v.dataPath(b.ID, dir),
+		meta: v.metaPath(b.ID, b.GenStamp, dir),
+		tail: v.partialChunkChecksumFilePath(b.ID),
 	}
 }

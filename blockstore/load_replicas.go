@@ -46,58 +46,59 @@ type metaFileInfo struct {
 func (s *Store) loadVolumes() error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(s.volumes()))
-	for i, v := range s.volumes() {
-		if v.failureCause() != nil {
+	for i, vol := range s.volumes() {
+		if vol.failureCause() != nil {
 			continue
 		}
-		wg.Go(func() { errs[i] = s.handleStartupError(v, s.loadVolume(v)) })
+		wg.Go(func() { errs[i] = s.handleStartupError(vol, s.loadVolume(vol)) })
 	}
 	wg.Wait()
 
-	for _, v := range s.volumes() { // only now, so that duplicates are compared in the same state
-		if v.failureCause() == nil {
-			v.lifecycle.Store(volumeInService)
-			s.restoreStoppedReplicas(v)
-			s.syncQuarantinedDuplicates(v)
+	// Enter service only now, so that duplicates are compared in the same state.
+	for _, vol := range s.volumes() {
+		if vol.failureCause() == nil {
+			vol.lifecycle.Store(volumeInService)
+			s.restoreStoppedReplicas(vol)
+			s.syncQuarantinedDuplicates(vol)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// syncQuarantinedDuplicates makes durable what the loading of volumes has moved to v's quarantine.
-func (s *Store) syncQuarantinedDuplicates(v *volume) {
-	if err := v.runUnlessStalled(v.syncQuarantine); err != nil {
-		_ = s.handleIOError(v, "sync the quarantine", err) // probes the volume
+// syncQuarantinedDuplicates makes durable what the loading of volumes has quarantined on vol.
+func (s *Store) syncQuarantinedDuplicates(vol *volume) {
+	if err := vol.runUnlessStalled(vol.syncQuarantine); err != nil {
+		_ = s.handleIOError(vol, "sync the quarantine", err) // probes the volume
 	}
 }
 
 // handleStartupError fails a volume that could not be opened or loaded. If err is not the volume's
 // fault, it returns the error with which Open fails instead.
-func (s *Store) handleStartupError(v *volume, err error) error {
+func (s *Store) handleStartupError(vol *volume, err error) error {
 	switch {
 	case isConfigError(err):
 		return err
 	case isOutOfDescriptors(err):
-		return fmt.Errorf("blockstore: %s: %w; raise the limit on open files (ulimit -n)", v.name, err)
+		return fmt.Errorf("blockstore: %s: %w; raise the limit on open files (ulimit -n)", vol.name, err)
 	case err != nil:
-		s.failVolume(v, v.addRemedy(err))
+		s.failVolume(vol, vol.addRemedy(err))
 	}
 	return nil
 }
 
 // loadVolume loads the replicas of one volume. It lists rbw/ first, because a block with files in
 // rbw/ needs crash recovery even if it also has files in finalized/.
-func (s *Store) loadVolume(v *volume) error {
-	defer s.finishLoading(v)
+func (s *Store) loadVolume(vol *volume) error {
+	defer s.finishLoading(vol)
 
-	replayed, replayErr := v.wal.replay()
+	replayed, replayErr := vol.wal.replay()
 	// A shortage need not fail the volume, once it is known which replicas the log holds.
 	canDeferReplay := replayed.isScanned && isOutOfResources(replayErr)
 	if replayErr != nil && !canDeferReplay {
 		return fmt.Errorf("replay the write-ahead log: %w", replayErr)
 	}
 
-	suspects, err := s.listRBWFilesByBlock(v)
+	suspects, err := s.listRBWFilesByBlock(vol)
 	if err != nil {
 		return err
 	}
@@ -107,17 +108,18 @@ func (s *Store) loadVolume(v *volume) error {
 		}
 	}
 
-	subdirs, err := v.listFinalizedDirs()
+	subdirs, err := vol.listFinalizedDirs()
 	if err != nil {
 		return err
 	}
+
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var errs []error
-	for w := range scanWorkers {
+	for worker := range scanWorkers {
 		wg.Go(func() {
-			for i := w; i < len(subdirs); i += scanWorkers {
-				if err := s.scanFinalizedDir(v, subdirs[i], suspects, &mu); err != nil {
+			for i := worker; i < len(subdirs); i += scanWorkers {
+				if err := s.scanFinalizedDir(vol, subdirs[i], suspects, &mu); err != nil {
 					mu.Lock()
 					errs = append(errs, err)
 					mu.Unlock()
@@ -131,21 +133,21 @@ func (s *Store) loadVolume(v *volume) error {
 		return err
 	}
 
-	if err := s.recoverSuspects(v, suspects, replayed.unreplayed, replayErr); err != nil {
+	if err := s.recoverSuspects(vol, suspects, replayed.unreplayed, replayErr); err != nil {
 		return err
 	}
-	if err := s.loadCorruptionMarkerFiles(v); err != nil {
+	if err := s.loadCorruptionMarkerFiles(vol); err != nil {
 		return err
 	}
 
 	// Remove the log only after the verification, so that a crash repeats it.
 	if replayed.wasInUse {
-		if err := s.recoverNewestSmallReplicas(v, subdirs); err != nil {
+		if err := s.recoverNewestSmallReplicas(vol, subdirs); err != nil {
 			return err
 		}
 	}
 	if replayErr == nil {
-		s.removeReplayedSegments(v, replayed)
+		s.removeReplayedSegments(vol, replayed)
 	}
 	return nil
 }
@@ -157,6 +159,7 @@ func (v *volume) listFinalizedDirs() (leaves []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, top := range tops {
 		if !top.Dir {
 			continue
@@ -187,8 +190,8 @@ func (v *volume) sweepReplicaDir(dir string) ([]vfs.Entry, error) {
 }
 
 // listRBWFilesByBlock returns the files under rbw/, grouped by block.
-func (s *Store) listRBWFilesByBlock(v *volume) (map[dfs.BlockID]*blockFiles, error) {
-	entries, err := v.sweepReplicaDir(v.pool + "/rbw")
+func (s *Store) listRBWFilesByBlock(vol *volume) (map[dfs.BlockID]*blockFiles, error) {
+	entries, err := vol.sweepReplicaDir(vol.pool + "/rbw")
 	if err != nil {
 		return nil, err
 	}
@@ -200,23 +203,27 @@ func (s *Store) listRBWFilesByBlock(v *volume) (map[dfs.BlockID]*blockFiles, err
 }
 
 // indexFileByBlockID adds a file to its block's entry in blocks, and returns the updated map.
-func indexFileByBlockID(blocks map[dfs.BlockID]*blockFiles, e vfs.Entry, dir replicaDir) map[dfs.BlockID]*blockFiles {
-	p := parseBlockFileName(e.Name)
-	if p.kind == otherFile || e.Dir {
+func indexFileByBlockID(
+	blocks map[dfs.BlockID]*blockFiles, entry vfs.Entry, dir replicaDir,
+) map[dfs.BlockID]*blockFiles {
+	parsed := parseBlockFileName(entry.Name)
+	if parsed.kind == otherFile || entry.Dir {
 		return blocks
 	}
-	f := blocks[p.id]
-	if f == nil {
-		f = &blockFiles{id: p.id, data: [2]int64{-1, -1}}
-		blocks[p.id] = f
+
+	files := blocks[parsed.id]
+	if files == nil {
+		files = &blockFiles{id: parsed.id, data: [2]int64{-1, -1}}
+		blocks[parsed.id] = files
 	}
-	switch p.kind {
+
+	switch parsed.kind {
 	case dataFile:
-		f.data[dir] = e.Size
+		files.data[dir] = entry.Size
 	case metaFile:
-		f.metas = append(f.metas, metaFileInfo{p.genStamp, dir, e.Size})
+		files.metas = append(files.metas, metaFileInfo{parsed.genStamp, dir, entry.Size})
 	case tailFile:
-		f.tail = true
+		files.tail = true
 	}
 	return blocks
 }
@@ -226,43 +233,45 @@ func indexFileByBlockID(blocks map[dfs.BlockID]*blockFiles, e vfs.Entry, dir rep
 //
 // It checks only names and sizes, so that a DataNode with millions of replicas starts in seconds.
 // The scrub verifies the contents.
-func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.BlockID]*blockFiles, suspectsMu *sync.Mutex) error {
+func (s *Store) scanFinalizedDir(
+	vol *volume, subdir string, suspects map[dfs.BlockID]*blockFiles, suspectsMu *sync.Mutex,
+) error {
 	// A killed process may have left names that are not durable, and the NameNode will count them.
-	dir := v.pool + "/finalized/" + subdir
-	if err := v.fs.SyncDir(dir); err != nil && !isDiskFull(err) {
+	dir := vol.pool + "/finalized/" + subdir
+	if err := vol.fs.SyncDir(dir); err != nil && !isDiskFull(err) {
 		return err
 	}
 
-	entries, err := v.sweepReplicaDir(dir)
+	entries, err := vol.sweepReplicaDir(dir)
 	if err != nil {
 		return err
 	}
+
 	for i := 0; i < len(entries); {
-		p := parseBlockFileName(entries[i].Name)
-		if p.kind == otherFile || entries[i].Dir {
+		parsed := parseBlockFileName(entries[i].Name)
+		if parsed.kind == otherFile || entries[i].Dir {
 			i++
 			continue
 		}
 
 		// Sorting by name keeps a block's files adjacent: blk_1 and blk_1_5.meta precede blk_10.
-		run := i + 1
-		for run < len(entries) && isFileOfBlock(entries[run].Name, p.id) {
-			run++
+		groupEnd := i + 1
+		for groupEnd < len(entries) && isFileOfBlock(entries[groupEnd].Name, parsed.id) {
+			groupEnd++
 		}
-		group := entries[i:run]
-		i = run
+		group := entries[i:groupEnd]
+		i = groupEnd
 
-		if v.blockSubdir(p.id) != subdir {
-			s.reportCorruptReplica(
-				v,
-				dfs.Block{ID: p.id},
-				fmt.Errorf("blockstore: %s/%s is not in its directory %s", subdir, group[0].Name, v.blockSubdir(p.id)),
-			)
+		if vol.blockSubdir(parsed.id) != subdir {
+			err := fmt.Errorf("blockstore: %s/%s is not in its directory %s",
+				subdir, group[0].Name, vol.blockSubdir(parsed.id))
+			s.reportCorruptReplica(vol, dfs.Block{ID: parsed.id}, err)
 			continue
 		}
-		if s.addReplicaIfMetaSizeMatches(v, group, suspects, suspectsMu) {
+		if s.addReplicaIfMetaSizeMatches(vol, group, suspects, suspectsMu) {
 			continue
 		}
+
 		suspectsMu.Lock()
 		for _, e := range group {
 			indexFileByBlockID(suspects, e, inFinalized)
@@ -279,67 +288,74 @@ func isFileOfBlock(name string, id dfs.BlockID) bool {
 
 // addReplicaIfMetaSizeMatches loads a finalized replica if the block has exactly one data file and
 // one meta file, and their sizes agree. Otherwise it returns false.
-func (s *Store) addReplicaIfMetaSizeMatches(v *volume, filesOfBlock []vfs.Entry, suspects map[dfs.BlockID]*blockFiles, suspectsMu *sync.Mutex) bool {
+func (s *Store) addReplicaIfMetaSizeMatches(
+	vol *volume, filesOfBlock []vfs.Entry, suspects map[dfs.BlockID]*blockFiles, suspectsMu *sync.Mutex,
+) bool {
 	if len(filesOfBlock) != 2 {
 		return false
 	}
-	a, b := parseBlockFileName(filesOfBlock[0].Name), parseBlockFileName(filesOfBlock[1].Name)
-	if a.kind != dataFile || b.kind != metaFile {
+	data, meta := parseBlockFileName(filesOfBlock[0].Name), parseBlockFileName(filesOfBlock[1].Name)
+	if data.kind != dataFile || meta.kind != metaFile {
 		return false
 	}
 
 	suspectsMu.Lock()
-	_, known := suspects[a.id]
+	_, known := suspects[data.id]
 	suspectsMu.Unlock()
 	dataSize, metaSize := filesOfBlock[0].Size, filesOfBlock[1].Size
 	if known || metaSize == metaHeaderSize || dataSize+metaSize != dataAndMetaFileSize(dataSize) {
 		return false
 	}
 
-	s.addFinalizedReplica(v, a.id, b.genStamp, dataSize, false)
+	s.addFinalizedReplica(vol, data.id, meta.genStamp, dataSize, false)
 	return true
 }
 
 // addFinalizedReplica adds a finalized replica to the replica map, unless another volume has a
 // replica of the block that takes precedence, such as one with a newer generation stamp.
-func (s *Store) addFinalizedReplica(v *volume, id dfs.BlockID, genStamp dfs.GenStamp, length int64, corrupt bool) {
+func (s *Store) addFinalizedReplica(
+	vol *volume, id dfs.BlockID, genStamp dfs.GenStamp, length int64, corrupt bool,
+) {
 	s.duplicatesMu.Lock()
 	defer s.duplicatesMu.Unlock()
-	if !s.resolveDuplicateReplicaLocked(v, id, genStamp, dfs.ReplicaFinalized, length) {
+	if !s.resolveDuplicateReplicaLocked(vol, id, genStamp, dfs.ReplicaFinalized, length) {
 		return
 	}
+
 	sh := s.shardForBlock(id)
 	sh.mu.Lock()
-	e := finalizedEntry{genStamp: genStamp, length: length, vol: v.index, corrupt: corrupt}
-	s.putFinalizedReplicaLocked(sh, id, e)
+	entry := finalizedEntry{genStamp: genStamp, length: length, vol: vol.index, corrupt: corrupt}
+	s.putFinalizedReplicaLocked(sh, id, entry)
 	sh.mu.Unlock()
-	v.replicas.Add(1)
-	v.used.Add(dataAndMetaFileSize(length))
+	vol.replicas.Add(1)
+	vol.used.Add(dataAndMetaFileSize(length))
 }
 
-// resolveDuplicateReplicaLocked chooses between a replica found on volume v and any replica of the
-// same block on another volume. It quarantines the loser and reports whether v's replica won. It
+// resolveDuplicateReplicaLocked chooses between a replica found on vol and any replica of the same
+// block on another volume. It quarantines the loser and reports whether vol's replica won. It
 // prefers the newer generation stamp, then a finalized replica, then the longer one, then the one
 // likelier to be intact. Volumes are scanned concurrently, so the result must not depend on scan
 // order. The caller must hold s.duplicatesMu.
 //
 // Duplicates arise from a volume that returns, a crash during a move, or files copied by hand
 // (TestDuplicateReplicasOnTwoVolumes).
-func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStamp dfs.GenStamp, state dfs.ReplicaState, length int64) bool {
-	have, ok := s.getLoadedReplica(id)
+func (s *Store) resolveDuplicateReplicaLocked(
+	vol *volume, id dfs.BlockID, genStamp dfs.GenStamp, state dfs.ReplicaState, length int64,
+) bool {
+	loaded, ok := s.getLoadedReplica(id)
 	if !ok {
 		return true
 	}
 
-	wins := genStamp > have.Block.GenStamp
-	if genStamp == have.Block.GenStamp {
-		wins = state < have.State || (state == have.State && length > have.Block.Length)
-		if state == dfs.ReplicaFinalized && have.State == state && length == have.Block.Length {
-			wins = s.isDuplicateReplicaBetter(v, have)
+	wins := genStamp > loaded.Block.GenStamp
+	if genStamp == loaded.Block.GenStamp {
+		wins = state < loaded.State || (state == loaded.State && length > loaded.Block.Length)
+		if state == dfs.ReplicaFinalized && loaded.State == state && length == loaded.Block.Length {
+			wins = s.isDuplicateReplicaBetter(vol, loaded)
 		}
 		// A volume that is added at run time disturbs no write or recovery of the same replica.
-		isIdle := have.State == dfs.ReplicaFinalized || have.State == dfs.ReplicaRWR
-		wins = wins && (v.lifecycle.Load() != volumeLoading || isIdle)
+		isIdle := loaded.State == dfs.ReplicaFinalized || loaded.State == dfs.ReplicaRWR
+		wins = wins && (vol.lifecycle.Load() != volumeLoading || isIdle)
 	}
 
 	// If a replica cannot be quarantined, RetryDeletions tries again.
@@ -356,27 +372,28 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 	if state != dfs.ReplicaFinalized {
 		dir = inRBW
 	}
-	_ = v.quarantineReplica(dfs.Block{ID: id, GenStamp: genStamp}, dir)
+	_ = vol.quarantineReplica(dfs.Block{ID: id, GenStamp: genStamp}, dir)
 	return false
 }
 
-// isDuplicateReplicaBetter reports whether v's copy of a finalized replica is likelier to be intact
-// than the copy already loaded. Comparing checksums would take hours for a whole disk.
+// isDuplicateReplicaBetter reports whether vol's copy of a finalized replica is likelier to be
+// intact than the copy already loaded. Comparing checksums would take hours for a whole disk.
 //
 // A copy that is known to be corrupt loses. Otherwise a copy in service stays, and at startup the
 // later copy wins, because it replaced one that was offline or corrupt.
-func (s *Store) isDuplicateReplicaBetter(v *volume, loaded Replica) bool {
-	duplicate, err := v.fs.Stat(v.dataPath(loaded.Block.ID, inFinalized))
-	held := s.findHealthyVolumeOfReplica(loaded)
+func (s *Store) isDuplicateReplicaBetter(vol *volume, loaded Replica) bool {
+	duplicate, err := vol.fs.Stat(vol.dataPath(loaded.Block.ID, inFinalized))
+	loadedVol := s.findHealthyVolumeOfReplica(loaded)
 	switch {
-	case err != nil, held == nil, v.hasCorruptionMarker(loaded.Block.ID):
+	case err != nil, loadedVol == nil, vol.hasCorruptionMarker(loaded.Block.ID):
 		return false
-	case loaded.Corrupt, held.hasCorruptionMarker(loaded.Block.ID):
+	case loaded.Corrupt, loadedVol.hasCorruptionMarker(loaded.Block.ID):
 		return true
-	case v.lifecycle.Load() == volumeLoading:
+	case vol.lifecycle.Load() == volumeLoading:
 		return false
 	}
-	other, err := held.fs.Stat(held.dataPath(loaded.Block.ID, inFinalized))
+
+	other, err := loadedVol.fs.Stat(loadedVol.dataPath(loaded.Block.ID, inFinalized))
 	return err != nil || duplicate.ModTime.After(other.ModTime)
 }
 
@@ -393,40 +410,40 @@ func (s *Store) isDuplicateReplicaBetter(v *volume, loaded Replica) bool {
 //	       x     x                   x     x     finalized: the old names reappeared
 //
 // The meta file with the highest generation stamp is the current one.
-func (s *Store) recoverReplicaFromFiles(v *volume, f *blockFiles) error {
-	best := f.indexOfNewestMetaFile()
-	hasData := f.data[inFinalized] >= 0 || f.data[inRBW] >= 0
-	if best < 0 || !hasData {
-		return s.quarantineUnpairedBlockFiles(v, f)
+func (s *Store) recoverReplicaFromFiles(vol *volume, files *blockFiles) error {
+	newest := files.indexOfNewestMetaFile()
+	hasData := files.data[inFinalized] >= 0 || files.data[inRBW] >= 0
+	if newest < 0 || !hasData {
+		return s.quarantineUnpairedBlockFiles(vol, files)
 	}
 
-	dir := f.metas[best].dir
-	if f.data[dir] < 0 {
+	dir := files.metas[newest].dir
+	if files.data[dir] < 0 {
 		dir = inFinalized + inRBW - dir // the other directory: only one file was moved
 	}
 	// After any other error, the replica is found to be corrupt below.
-	if err := v.addMissingChecksums(f.id, &f.metas[best], dir); isOutOfResources(err) {
+	if err := vol.addMissingChecksums(files.id, &files.metas[newest], dir); isOutOfResources(err) {
 		return err
 	}
 
-	m := f.metas[best]
-	if m.dir == inFinalized && dir == inFinalized {
-		size := f.data[inFinalized]
-		err := v.validateMetaFileSize(f.id, m, size)
+	meta := files.metas[newest]
+	if meta.dir == inFinalized && dir == inFinalized {
+		size := files.data[inFinalized]
+		err := vol.validateMetaFileSize(files.id, meta, size)
 		if isOutOfResources(err) {
 			return err
 		}
-		if err != nil && f.data[inRBW] < 0 {
-			s.reportCorruptReplica(v, dfs.Block{ID: f.id, GenStamp: m.genStamp, Length: size}, err)
+		if err != nil && files.data[inRBW] < 0 {
+			s.reportCorruptReplica(vol, dfs.Block{ID: files.id, GenStamp: meta.genStamp, Length: size}, err)
 		}
 
-		if lerr := s.removeOutdatedReplicaFiles(v, f, best, inFinalized, size); lerr != nil {
-			return lerr
+		if removeErr := s.removeOutdatedReplicaFiles(vol, files, newest, inFinalized, size); removeErr != nil {
+			return removeErr
 		}
-		s.addFinalizedReplica(v, f.id, m.genStamp, size, err != nil)
+		s.addFinalizedReplica(vol, files.id, meta.genStamp, size, err != nil)
 		return nil
 	}
-	return s.recoverRBW(v, f, best, dir)
+	return s.recoverRBW(vol, files, newest, dir)
 }
 
 // indexOfNewestMetaFile returns the index of the meta file with the highest generation stamp, or -1
@@ -448,13 +465,14 @@ func (v *volume) validateMetaFileSize(id dfs.BlockID, m metaFileInfo, dataSize i
 	if m.size == dataAndMetaFileSize(dataSize)-dataSize {
 		return nil
 	}
-	h, err := vfs.ReadFile(v.fs, v.metaPath(id, m.genStamp, m.dir), 1<<40)
+	contents, err := vfs.ReadFile(v.fs, v.metaPath(id, m.genStamp, m.dir), 1<<40)
 	if err != nil {
 		return err
 	}
-	sum, err := parseMetaHeader(h)
+	sum, err := parseMetaHeader(contents)
 	if err == nil && sum.metaFileSize(dataSize) != m.size {
-		err = fmt.Errorf("blockstore: %s has %d bytes and checksums of %d chunks of %d bytes", id, dataSize, (m.size-metaHeaderSize)/checksumSize, sum.chunk)
+		err = fmt.Errorf("blockstore: %s has %d bytes and checksums of %d chunks of %d bytes",
+			id, dataSize, (m.size-metaHeaderSize)/checksumSize, sum.chunk)
 	}
 	return err
 }
@@ -464,24 +482,26 @@ func (v *volume) validateMetaFileSize(id dfs.BlockID, m metaFileInfo, dataSize i
 // block report omits the replica.
 //
 // The files are not deleted, because the missing half may have been lost rather than never written.
-func (s *Store) quarantineUnpairedBlockFiles(v *volume, f *blockFiles) error {
-	for dir, size := range f.data {
+func (s *Store) quarantineUnpairedBlockFiles(vol *volume, files *blockFiles) error {
+	for dir, size := range files.data {
 		if size < 0 {
 			continue
 		}
-		if err := v.quarantineFile(v.dataPath(f.id, replicaDir(dir))); err != nil {
+		if err := vol.quarantineFile(vol.dataPath(files.id, replicaDir(dir))); err != nil {
 			return err
 		}
 	}
-	for _, m := range f.metas {
-		if err := v.quarantineFile(v.metaPath(f.id, m.genStamp, m.dir)); err != nil {
+
+	for _, m := range files.metas {
+		if err := vol.quarantineFile(vol.metaPath(files.id, m.genStamp, m.dir)); err != nil {
 			return err
 		}
 	}
-	if f.tail && len(v.quarantine.listFiles(f.id)) > 0 {
-		return v.quarantineFile(v.partialChunkChecksumFilePath(f.id))
+
+	if files.tail && len(vol.quarantine.listFiles(files.id)) > 0 {
+		return vol.quarantineFile(vol.partialChunkChecksumFilePath(files.id))
 	}
-	return v.removePartialChunkChecksumFile(f)
+	return vol.removePartialChunkChecksumFile(files)
 }
 
 func (v *volume) removePartialChunkChecksumFile(f *blockFiles) error {
@@ -502,31 +522,35 @@ func (v *volume) removePartialChunkChecksumFile(f *blockFiles) error {
 //
 //	finalized/ has stamp 6, 800 bytes     deleted: the replica contains them
 //	finalized/ has stamp 6, 2000 bytes    quarantined: bytes 900 to 2000 may be unique
-func (s *Store) removeOutdatedReplicaFiles(v *volume, f *blockFiles, keepMetaIndex int, dataDir replicaDir, verifiedLen int64) error {
+func (s *Store) removeOutdatedReplicaFiles(
+	vol *volume, files *blockFiles, keepMetaIndex int, dataDir replicaDir, verifiedLen int64,
+) error {
 	discard := func(size int64, name string) error {
 		if size <= verifiedLen {
-			return v.fs.Remove(name)
+			return vol.fs.Remove(name)
 		}
-		return v.quarantineFile(name)
+		return vol.quarantineFile(name)
 	}
 
 	other := inFinalized + inRBW - dataDir
-	size := f.data[other]
-	for i, m := range f.metas {
+	size := files.data[other]
+	for i, m := range files.metas {
 		if i == keepMetaIndex {
 			continue
 		}
-		if err := discard(size, v.metaPath(f.id, m.genStamp, m.dir)); err != nil {
+		if err := discard(size, vol.metaPath(files.id, m.genStamp, m.dir)); err != nil {
 			return err
 		}
 	}
+
 	if size >= 0 {
-		if err := discard(size, v.dataPath(f.id, other)); err != nil {
+		if err := discard(size, vol.dataPath(files.id, other)); err != nil {
 			return err
 		}
 	}
+
 	if dataDir == inFinalized {
-		return v.removePartialChunkChecksumFile(f)
+		return vol.removePartialChunkChecksumFile(files)
 	}
 	return nil
 }
@@ -538,65 +562,71 @@ func (s *Store) reportUnverifiedTrailingData(r *replica, dataFileSize, numChecks
 	if s.cfg.OnTruncated == nil || !r.endFailsChecksum {
 		return
 	}
-	bad := CorruptReplica{
+
+	truncated := CorruptReplica{
 		Block:   dfs.Block{ID: r.id, GenStamp: r.genStamp, Length: r.written},
 		Storage: r.vol.storage,
-		Err: fmt.Errorf(
-			"blockstore: %s: only %d bytes match their checksums; the replica has %d bytes and checksums of %d chunks",
-			r.vol.dataPath(r.id, inRBW),
-			r.written,
-			dataFileSize,
-			numChecksums,
-		),
+		Err: fmt.Errorf("blockstore: %s: only %d bytes match their checksums; "+
+			"the replica has %d bytes and checksums of %d chunks",
+			r.vol.dataPath(r.id, inRBW), r.written, dataFileSize, numChecksums),
 	}
-	s.notifier.enqueueCallback(func() { s.cfg.OnTruncated(bad) })
+	s.notifier.enqueueCallback(func() { s.cfg.OnTruncated(truncated) })
 }
 
 // recoverRBW loads a replica found in rbw/ at startup as RWR (waiting for recovery), up to its last
 // valid checksum. If a crash left one of its files in finalized/, that file is moved back first.
-func (s *Store) recoverRBW(v *volume, f *blockFiles, metaIndex int, dataDir replicaDir) error {
-	m := f.metas[metaIndex]
+func (s *Store) recoverRBW(vol *volume, files *blockFiles, metaIndex int, dataDir replicaDir) error {
+	meta := files.metas[metaIndex]
 	if dataDir == inFinalized {
-		if err := v.fs.Rename(v.dataPath(f.id, inFinalized), v.dataPath(f.id, inRBW)); err != nil {
+		from := vol.dataPath(files.id, inFinalized)
+		if err := vol.fs.Rename(from, vol.dataPath(files.id, inRBW)); err != nil {
 			return err
 		}
-		f.data[inRBW], f.data[inFinalized] = f.data[inFinalized], -1
+		files.data[inRBW], files.data[inFinalized] = files.data[inFinalized], -1
 	}
-	if m.dir == inFinalized {
-		if err := v.fs.Rename(v.metaPath(f.id, m.genStamp, inFinalized), v.metaPath(f.id, m.genStamp, inRBW)); err != nil {
+	if meta.dir == inFinalized {
+		from := vol.metaPath(files.id, meta.genStamp, inFinalized)
+		if err := vol.fs.Rename(from, vol.metaPath(files.id, meta.genStamp, inRBW)); err != nil {
 			return err
 		}
 	}
-	if dataDir == inFinalized || m.dir == inFinalized {
-		if err := v.fs.SyncDir(v.pool + "/rbw"); err != nil {
+	if dataDir == inFinalized || meta.dir == inFinalized {
+		if err := vol.fs.SyncDir(vol.pool + "/rbw"); err != nil {
 			return err
 		}
 	}
 
-	r := &replica{id: f.id, vol: v, onDisk: onDisk{dir: inRBW, mayHaveExcess: true}, status: status{genStamp: m.genStamp, state: dfs.ReplicaRWR}}
+	r := &replica{
+		id:     files.id,
+		vol:    vol,
+		onDisk: onDisk{dir: inRBW, mayHaveExcess: true},
+		status: status{genStamp: meta.genStamp, state: dfs.ReplicaRWR},
+	}
 	switch err := r.recoverLengthFromChecksums(); {
 	case isOutOfResources(err):
 		return err
 	case errors.As(err, new(*fs.PathError)):
 		// Each access tries to read it again. Until that succeeds, recovery proceeds without it.
-		s.reportCorruptReplica(v, dfs.Block{ID: f.id, GenStamp: m.genStamp}, err)
+		s.reportCorruptReplica(vol, dfs.Block{ID: files.id, GenStamp: meta.genStamp}, err)
 		r.broken = &dfs.Error{Kind: dfs.ReplicaNotFound, Op: "load", Path: r.dataPath(), Err: err}
-		r.received, r.acked = f.data[inRBW], f.data[inRBW]
+		r.received, r.acked = files.data[inRBW], files.data[inRBW]
 	case err != nil:
-		return s.quarantineUnpairedBlockFiles(v, f) // the meta file has no valid header, so the replica was never synced
+		// The meta file has no valid header, so the replica was never synced.
+		return s.quarantineUnpairedBlockFiles(vol, files)
 	default:
-		s.reportUnverifiedTrailingData(r, f.data[inRBW], (m.size-metaHeaderSize)/checksumSize)
+		s.reportUnverifiedTrailingData(r, files.data[inRBW], (meta.size-metaHeaderSize)/checksumSize)
 	}
 
-	if err := s.removeOutdatedReplicaFiles(v, f, metaIndex, inRBW, r.written); err != nil {
+	if err := s.removeOutdatedReplicaFiles(vol, files, metaIndex, inRBW, r.written); err != nil {
 		return err
 	}
 
 	s.duplicatesMu.Lock()
 	defer s.duplicatesMu.Unlock()
-	if !s.resolveDuplicateReplicaLocked(v, f.id, m.genStamp, dfs.ReplicaRWR, r.written) {
+	if !s.resolveDuplicateReplicaLocked(vol, files.id, meta.genStamp, dfs.ReplicaRWR, r.written) {
 		return nil
 	}
+
 	if err := s.insertReplica(r); err != nil {
 		return err
 	}

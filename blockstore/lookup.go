@@ -47,17 +47,18 @@ func (s *Store) lookupWith(b dfs.Block, find func(dfs.BlockID) (Replica, bool)) 
 // checkAbsenceIsKnown returns an error that wraps ErrReplicaUnknown if a volume that is out of
 // service may have a replica of the block.
 func (s *Store) checkAbsenceIsKnown(id dfs.BlockID) (err error) {
-	for _, v := range s.volumes() {
-		v.mu.Lock()
-		_, wasDropped := v.droppedBlocks[id]
-		cause := v.err
-		v.mu.Unlock()
+	for _, vol := range s.volumes() {
+		vol.mu.Lock()
+		_, wasDropped := vol.droppedBlocks[id]
+		cause := vol.err
+		vol.mu.Unlock()
+
 		switch {
-		case v.lifecycle.Load() == volumeRemoved:
+		case vol.lifecycle.Load() == volumeRemoved:
 		case wasDropped:
-			return fmt.Errorf("blockstore: %s: %w: %s: %w", id, ErrReplicaUnknown, v.name, cause)
-		case v.lifecycle.Load() == volumeNotLoaded:
-			err = fmt.Errorf("blockstore: %s: %w: %s", id, ErrVolumeNotLoaded, v.name)
+			return fmt.Errorf("blockstore: %s: %w: %s: %w", id, ErrReplicaUnknown, vol.name, cause)
+		case vol.lifecycle.Load() == volumeNotLoaded:
+			err = fmt.Errorf("blockstore: %s: %w: %s", id, ErrVolumeNotLoaded, vol.name)
 		}
 	}
 	return err
@@ -78,6 +79,7 @@ func (s *Store) findReportedReplica(id dfs.BlockID) (Replica, bool) {
 	sh := s.shardForBlock(id)
 	sh.mu.RLock()
 	defer sh.mu.RUnlock()
+
 	if e, ok := sh.final[id]; ok {
 		return e.info(s, id), true
 	}

@@ -46,8 +46,10 @@ func newChunkChecksummer(kind dfs.ChecksumType, chunkSize int) (chunkChecksummer
 	default:
 		return c, dfs.Errorf(dfs.Unsupported, "checksum type %d is not supported", kind)
 	}
+
 	if chunkSize < 1 || chunkSize > maxChunkSize {
-		return c, dfs.Errorf(dfs.IllegalArgument, "%d bytes per checksum, must be 1 to %d", chunkSize, maxChunkSize)
+		return c, dfs.Errorf(dfs.IllegalArgument, "%d bytes per checksum, must be 1 to %d",
+			chunkSize, maxChunkSize)
 	}
 	return c, nil
 }
@@ -61,18 +63,19 @@ func (c chunkChecksummer) encodeMetaHeader() []byte {
 }
 
 // parseMetaHeader returns the checksum type and chunk size stored in a meta file's header.
-func parseMetaHeader(h []byte) (chunkChecksummer, error) {
-	if len(h) < metaHeaderSize {
-		return chunkChecksummer{}, fmt.Errorf("meta file ends after %d bytes, inside its header", len(h))
+func parseMetaHeader(header []byte) (chunkChecksummer, error) {
+	if len(header) < metaHeaderSize {
+		return chunkChecksummer{}, fmt.Errorf("meta file ends after %d bytes, inside its header", len(header))
 	}
-	if v := binary.BigEndian.Uint16(h); v != metaVersion {
-		return chunkChecksummer{}, fmt.Errorf("meta file has unsupported version %d", v)
+	if version := binary.BigEndian.Uint16(header); version != metaVersion {
+		return chunkChecksummer{}, fmt.Errorf("meta file has unsupported version %d", version)
 	}
-	n := binary.BigEndian.Uint32(h[3:])
-	if n > maxChunkSize {
-		return chunkChecksummer{}, fmt.Errorf("meta file has %d bytes per checksum", n)
+
+	chunkSize := binary.BigEndian.Uint32(header[3:])
+	if chunkSize > maxChunkSize {
+		return chunkChecksummer{}, fmt.Errorf("meta file has %d bytes per checksum", chunkSize)
 	}
-	return newChunkChecksummer(dfs.ChecksumType(h[2]), int(n))
+	return newChunkChecksummer(dfs.ChecksumType(header[2]), int(chunkSize))
 }
 
 func (c chunkChecksummer) chunkCount(length int64) int64 { return (length + c.chunk - 1) / c.chunk }

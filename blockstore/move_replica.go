@@ -10,10 +10,11 @@ import (
 
 // MoveOptions selects a replica and the local volume to move it to.
 type MoveOptions struct {
-	Block    dfs.Block // the replica to move; must be finalized with this generation stamp
-	Type     dfs.StorageType
-	Storage  string                           // storage ID of the preferred target volume; may be ""
-	Throttle func(context.Context, int) error // if not nil, throttles the copy; called with each buffer's size
+	Block   dfs.Block // the replica to move; must be finalized with this generation stamp
+	Type    dfs.StorageType
+	Storage string // storage ID of the preferred target volume; may be ""
+	// Throttle, if not nil, throttles the copy. It is called with the size of each buffer.
+	Throttle func(context.Context, int) error
 }
 
 // moveBufferSize is the size in bytes of the buffer for copying a replica to another volume.
@@ -26,39 +27,54 @@ const moveBufferSize = 128 << 10
 // The copy is written under a temporary block ID, so the block can be read, appended to or deleted
 // meanwhile. If the replica changes, Move discards the copy and fails
 // (TestMoveAbortsIfReplicaChanges).
-func (s *Store) Move(ctx context.Context, o MoveOptions) (moved Replica, sourceStorageID string, err error) {
-	old, ok := s.findReplica(o.Block.ID)
+func (s *Store) Move(ctx context.Context, opts MoveOptions) (moved Replica, sourceStorageID string, err error) {
+	old, ok := s.findReplica(opts.Block.ID)
 	switch {
 	case !ok || old.State == dfs.ReplicaTemporary:
-		return Replica{}, "", replicaNotFoundError(o.Block)
+		return Replica{}, "", replicaNotFoundError(opts.Block)
 	case old.State != dfs.ReplicaFinalized:
-		return Replica{}, "", dfs.Errorf(dfs.ReplicaNotFound, "Cannot move an unfinalized replica %v in state %v", old.Block, old.State)
-	case old.Block.GenStamp != o.Block.GenStamp:
-		return Replica{}, "", illegalStatef("Replica %v does not match the block to move, %v", old.Block, o.Block)
+		return Replica{}, "", dfs.Errorf(dfs.ReplicaNotFound,
+			"Cannot move an unfinalized replica %v in state %v", old.Block, old.State)
+	case old.Block.GenStamp != opts.Block.GenStamp:
+		return Replica{}, "", illegalStatef("Replica %v does not match the block to move, %v",
+			old.Block, opts.Block)
 	case old.Corrupt:
 		return Replica{}, "", dfs.Errorf(dfs.Corrupt, "Replica %v is corrupt", old.Block)
-	case s.storageType(old) == o.Type && (o.Storage == "" || o.Storage == old.Storage):
-		return Replica{}, "", dfs.Errorf(dfs.AlreadyExists, "Replica %v already exists on storage %v", old.Block, o.Type)
+	case s.storageType(old) == opts.Type && (opts.Storage == "" || opts.Storage == old.Storage):
+		return Replica{}, "", dfs.Errorf(dfs.AlreadyExists, "Replica %v already exists on storage %v",
+			old.Block, opts.Type)
 	}
-	r, err := s.OpenReader(ctx, ReadOptions{Block: old.Block, Length: old.Block.Length, Verify: true})
+
+	reader, err := s.OpenReader(ctx, ReadOptions{Block: old.Block, Length: old.Block.Length, Verify: true})
 	if err != nil {
 		return Replica{}, "", err
 	}
-	defer r.Close()
-	typ, per := r.Checksum()
-	w, err := s.Create(CreateOptions{Block: old.Block, Shadow: true, Type: o.Type, Storage: o.Storage,
-		Expected: old.Block.Length, Checksum: typ, BytesPerChecksum: per})
+	defer reader.Close()
+
+	checksumType, chunkSize := reader.Checksum()
+	writer, err := s.Create(CreateOptions{
+		Block:            old.Block,
+		Shadow:           true,
+		Type:             opts.Type,
+		Storage:          opts.Storage,
+		Expected:         old.Block.Length,
+		Checksum:         checksumType,
+		BytesPerChecksum: chunkSize,
+	})
 	if err != nil {
 		return Replica{}, "", err
 	}
-	if w.Storage() == old.Storage {
-		return Replica{}, "", errors.Join(dfs.Errorf(dfs.NoSpace, "Out of space: no other %v volume has free space for %v", o.Type, old.Block), w.Close())
+	if writer.Storage() == old.Storage {
+		err := dfs.Errorf(dfs.NoSpace, "Out of space: no other %v volume has free space for %v",
+			opts.Type, old.Block)
+		return Replica{}, "", errors.Join(err, writer.Close())
 	}
-	if err := copyReplica(ctx, w, r, o.Throttle); err != nil {
-		return Replica{}, "", errors.Join(err, w.Close())
+
+	if err := copyReplica(ctx, writer, reader, opts.Throttle); err != nil {
+		return Replica{}, "", errors.Join(err, writer.Close())
 	}
-	if moved, err = w.finalizeMovedReplica(old); err != nil {
-		return Replica{}, "", errors.Join(err, w.Close())
+	if moved, err = writer.finalizeMovedReplica(old); err != nil {
+		return Replica{}, "", errors.Join(err, writer.Close())
 	}
 	return moved, old.Storage, nil
 }
@@ -70,13 +86,16 @@ func (s *Store) storageType(r Replica) dfs.StorageType {
 	return 0
 }
 
-// copyReplica copies all data and checksums from r to w.
-func copyReplica(ctx context.Context, w *Writer, r *Reader, throttle func(context.Context, int) error) error {
-	_, per := r.Checksum()
-	buf := make([]byte, max(1, moveBufferSize/per)*per)
-	sums := make([]byte, len(buf)/per*checksumSize)
-	for at := int64(0); at < r.EndOffset(); {
-		n, err := r.Read(buf, sums)
+// copyReplica copies all data and checksums from reader to writer.
+func copyReplica(
+	ctx context.Context, writer *Writer, reader *Reader, throttle func(context.Context, int) error,
+) error {
+	_, chunkSize := reader.Checksum()
+	buf := make([]byte, max(1, moveBufferSize/chunkSize)*chunkSize)
+	sums := make([]byte, len(buf)/chunkSize*checksumSize)
+
+	for offset := int64(0); offset < reader.EndOffset(); {
+		n, err := reader.Read(buf, sums)
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
@@ -84,12 +103,12 @@ func copyReplica(ctx context.Context, w *Writer, r *Reader, throttle func(contex
 			err = throttle(ctx, n)
 		}
 		if err == nil {
-			err = w.Write(at, buf[:n], sums[:(n+per-1)/per*checksumSize], true)
+			err = writer.Write(offset, buf[:n], sums[:(n+chunkSize-1)/chunkSize*checksumSize], true)
 		}
 		if err != nil {
 			return err
 		}
-		at += int64(n)
+		offset += int64(n)
 	}
 	return ctx.Err()
 }
@@ -114,35 +133,48 @@ func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
+
 	old, err := s.lookupAndLockReplica(r.id &^ replacementIDBit)
 	if err != nil {
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
-	if x := old.info(); x != original {
+	if old.info() != original {
 		s.unlockReplica(old)
 		s.unlockReplica(r)
 		return Replica{}, illegalStatef("Replica %v changed while it was being moved", original.Block)
 	}
-	to := &replica{id: old.id, vol: r.vol, onDisk: onDisk{dir: inFinalized, sum: r.sum, written: r.written},
-		status: status{genStamp: r.genStamp, state: dfs.ReplicaFinalized, received: r.written, acked: r.written}}
-	to.io.Lock()
-	err = renameReplacementFiles(r, to)
+
+	moved := &replica{
+		id:     old.id,
+		vol:    r.vol,
+		onDisk: onDisk{dir: inFinalized, sum: r.sum, written: r.written},
+		status: status{
+			genStamp: r.genStamp,
+			state:    dfs.ReplicaFinalized,
+			received: r.written,
+			acked:    r.written,
+		},
+	}
+	moved.io.Lock()
+	err = renameReplacementFiles(r, moved)
 	if err != nil {
 		err = s.markReplicaUnusableLocked(r, "finalize", err)
-	} else if err = s.switchToMovedReplicaLocked(old, to); err != nil {
-		_ = to.removeFilesLocked() // if that fails too, the volume returns with a duplicate
+	} else if err = s.switchToMovedReplicaLocked(old, moved); err != nil {
+		_ = moved.removeFilesLocked() // if that fails too, the volume returns with a duplicate
 	}
 	if err != nil {
 		s.unlockReplica(old)
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
+
 	r.mu.Lock()
 	r.writer = nil // the write succeeded, so detach the writer without signaling Writer.Stopped
 	r.mu.Unlock()
 	s.removeFromReplicaMap(r)
-	to.updateSpaceUsageLocked(to.written, to.written)
+	moved.updateSpaceUsageLocked(moved.written, moved.written)
+
 	if err := old.deleteFilesAndSyncDirLocked(); err != nil {
 		// Ignore the result: handleIOError is called only to probe whether the source volume has
 		// failed.
@@ -150,9 +182,10 @@ func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 	}
 	old.subtractFromVolumeUsageLocked()
 	old.io.Unlock()
-	x := to.info()
-	s.unlockReplica(to)
-	return x, nil
+
+	info := moved.info()
+	s.unlockReplica(moved)
+	return info, nil
 }
 
 // switchToMovedReplicaLocked makes the replica map refer to a replica's copy on its new volume
@@ -162,9 +195,11 @@ func (s *Store) switchToMovedReplicaLocked(old, moved *replica) error {
 	sh := s.shardForBlock(moved.id)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	if err := moved.vol.failureCause(); err != nil {
 		return &dfs.Error{Kind: dfs.Other, Op: "volume failed", Path: moved.vol.name, Err: err}
 	}
+
 	old.mu.Lock()
 	defer old.mu.Unlock()
 	if old.deactivateLocked(sh) { // a volume failure may have dropped the old replica
@@ -178,8 +213,8 @@ func (s *Store) switchToMovedReplicaLocked(old, moved *replica) error {
 // deleteFilesAndSyncDirLocked deletes a finalized replica's files and syncs the directory.
 func (r *replica) deleteFilesAndSyncDirLocked() error {
 	err := r.removeFilesLocked()
-	if serr := r.vol.syncReplicaDir(r.id, inFinalized); err == nil {
-		err = serr
+	if syncErr := r.vol.syncReplicaDir(r.id, inFinalized); err == nil {
+		err = syncErr
 	}
 	return err
 }

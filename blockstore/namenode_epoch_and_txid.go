@@ -31,22 +31,26 @@ type Watermark struct {
 // makes them durable, since a process may have been killed while it saved them. The error lists the
 // volumes whose values could not be read or synced.
 func (s *Store) Watermark() (mark Watermark, errs error) {
-	for _, v := range s.volumes() {
-		if v.failureCause() != nil {
+	for _, vol := range s.volumes() {
+		if vol.failureCause() != nil {
 			continue
 		}
-		got, err := vfs.Await(v.stalls, func() (Watermark, error) { return v.readEpochAndTxIDFile(s.cfg.Cluster.PoolID) })
+
+		saved, err := vfs.Await(vol.stalls, func() (Watermark, error) {
+			return vol.readEpochAndTxIDFile(s.cfg.Cluster.PoolID)
+		})
 		if err != nil {
 			errs = errors.Join(errs, err)
 			continue
 		}
-		if got == (Watermark{}) {
+		if saved == (Watermark{}) {
 			continue
 		}
-		errs = errors.Join(errs, v.runUnlessStalled(func() error { return v.syncWatermark(nil) }))
-		mark.Epoch = max(mark.Epoch, got.Epoch)
-		if got.TxID > mark.TxID {
-			mark.TxIDEpoch, mark.TxID = got.TxIDEpoch, got.TxID
+
+		errs = errors.Join(errs, vol.runUnlessStalled(func() error { return vol.syncWatermark(nil) }))
+		mark.Epoch = max(mark.Epoch, saved.Epoch)
+		if saved.TxID > mark.TxID {
+			mark.TxIDEpoch, mark.TxID = saved.TxIDEpoch, saved.TxID
 		}
 	}
 	return mark, errs
@@ -59,17 +63,19 @@ const watermarkGracePeriod = time.Second
 // A slow volume finishes in the background. Calls must not overlap.
 func (s *Store) SetWatermark(mark Watermark) error {
 	s.watermark.Store(&mark)
+
 	vols := s.volumes()
 	results := make(chan error, len(vols))
-	for _, v := range vols {
-		if err := v.failureCause(); err != nil {
+	for _, vol := range vols {
+		if err := vol.failureCause(); err != nil {
 			results <- err
 			continue
 		}
 		s.watermarkWrites.Go(func() {
-			results <- v.runUnlessStalled(func() error { return s.writeNewestWatermark(v) })
+			results <- vol.runUnlessStalled(func() error { return s.writeNewestWatermark(vol) })
 		})
 	}
+
 	var errs []error
 	var grace <-chan time.Time // nil until a volume has succeeded
 	for range vols {
@@ -83,6 +89,7 @@ func (s *Store) SetWatermark(mark Watermark) error {
 			return nil
 		}
 	}
+
 	if grace != nil {
 		return nil
 	}
@@ -91,11 +98,12 @@ func (s *Store) SetWatermark(mark Watermark) error {
 
 // writeNewestWatermark reads the watermark only when it is the volume's turn, so that a delayed
 // write cannot replace a newer one.
-func (s *Store) writeNewestWatermark(v *volume) error {
-	v.watermarkSlot <- struct{}{}
-	defer func() { <-v.watermarkSlot }()
-	if err := v.writeWatermark(*s.watermark.Load(), s.cfg.Cluster.PoolID); err != nil {
-		return fmt.Errorf("blockstore: %s: %w", v.epochAndTxIDFilePath(), err)
+func (s *Store) writeNewestWatermark(vol *volume) error {
+	vol.watermarkSlot <- struct{}{}
+	defer func() { <-vol.watermarkSlot }()
+
+	if err := vol.writeWatermark(*s.watermark.Load(), s.cfg.Cluster.PoolID); err != nil {
+		return fmt.Errorf("blockstore: %s: %w", vol.epochAndTxIDFilePath(), err)
 	}
 	return nil
 }
@@ -103,11 +111,12 @@ func (s *Store) writeNewestWatermark(v *volume) error {
 // writeWatermark saves mark, if possible even on a full disk: without the epoch, the DataNode could
 // neither serve its blocks nor delete any to free space.
 func (v *volume) writeWatermark(mark Watermark, pool string) error {
-	name, p := v.epochAndTxIDFilePath(), mark.toJavaProperties(pool)
-	err := v.writeProperties(name, p)
+	name, props := v.epochAndTxIDFilePath(), mark.toJavaProperties(pool)
+	err := v.writeProperties(name, props)
 	if !isDiskFull(err) {
 		return err
 	}
+
 	if v.redundant != nil {
 		// An array never overwrites in place. Other writers may take the space that it releases, so
 		// its reserve is not spent on the frequent saves of a transaction ID.
@@ -115,11 +124,12 @@ func (v *volume) writeWatermark(mark Watermark, pool string) error {
 			return err
 		}
 		v.redundant.ReleaseReservedSpace()
-		return v.writeProperties(name, p)
+		return v.writeProperties(name, props)
 	}
+
 	// Overwriting needs no space, and is atomic if it changes one sector and no size. If the file
 	// has the new contents already, a sync has failed, which is never retried.
-	data := p.encode()
+	data := props.encode()
 	old, readErr := vfs.ReadFile(v.fs, name, sectorSize)
 	if readErr != nil || len(old) != len(data) || bytes.Equal(old, data) {
 		return err
@@ -138,6 +148,7 @@ func (v *volume) syncWatermark(data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	if data != nil {
 		_, err = f.WriteAt(data, 0)
 	}
@@ -147,38 +158,43 @@ func (v *volume) syncWatermark(data []byte) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
+
 	return v.fs.SyncDir(path.Dir(name))
 }
 
 func (v *volume) epochAndTxIDFilePath() string { return path.Join(v.dir, "current", watermarkFile) }
 
 // readEpochAndTxIDFile returns the volume's watermark, or zero if it has none for the given pool.
-func (v *volume) readEpochAndTxIDFile(pool string) (s Watermark, err error) {
-	p, err := readPropertiesFile(v.fs, v.epochAndTxIDFilePath())
+func (v *volume) readEpochAndTxIDFile(pool string) (mark Watermark, err error) {
+	props, err := readPropertiesFile(v.fs, v.epochAndTxIDFilePath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return Watermark{}, nil
 	}
 	if err != nil {
 		return Watermark{}, err
 	}
-	if s, err = parseEpochAndTxID(p); err != nil {
+
+	if mark, err = parseEpochAndTxID(props); err != nil {
 		return Watermark{}, fmt.Errorf("blockstore: %s: %w", v.epochAndTxIDFilePath(), err)
 	}
-	if owner, ok := p["blockpoolID"]; ok && owner != pool {
+	if owner, ok := props["blockpoolID"]; ok && owner != pool {
 		return Watermark{}, nil
 	}
-	return s, nil
+	return mark, nil
 }
 
 // toJavaProperties pads the numbers with zeros, so that the file's size depends only on the pool.
 func (w Watermark) toJavaProperties(pool string) javaProperties {
 	pad := func(n uint64) string { return fmt.Sprintf("%020d", n) }
-	p := javaProperties{
-		"layoutVersion": layoutVersion, "blockpoolID": pool,
-		"epoch": pad(w.Epoch), "toldEpoch": pad(w.TxIDEpoch), "txid": pad(uint64(w.TxID)),
+	props := javaProperties{
+		"layoutVersion": layoutVersion,
+		"blockpoolID":   pool,
+		"epoch":         pad(w.Epoch),
+		"toldEpoch":     pad(w.TxIDEpoch),
+		"txid":          pad(uint64(w.TxID)),
 	}
-	p["checksum"] = p.computeCRC32C()
-	return p
+	props["checksum"] = props.computeCRC32C()
+	return props
 }
 
 // computeCRC32C returns the hexadecimal CRC32C of all properties except "checksum" itself.
@@ -192,17 +208,18 @@ func (p javaProperties) computeCRC32C() string {
 	return fmt.Sprintf("%08x", crc32.Checksum(rest.encode(), protocol.Castagnoli))
 }
 
-func parseEpochAndTxID(p javaProperties) (s Watermark, err error) {
-	if p["checksum"] != p.computeCRC32C() {
-		return s, errors.New("checksum mismatch")
+func parseEpochAndTxID(props javaProperties) (mark Watermark, err error) {
+	if props["checksum"] != props.computeCRC32C() {
+		return mark, errors.New("checksum mismatch")
 	}
+
 	number := func(key string) (n uint64) {
-		n, e := strconv.ParseUint(p[key], 10, 64)
-		if e != nil {
-			err = fmt.Errorf("%s is %q", key, p[key])
+		n, parseErr := strconv.ParseUint(props[key], 10, 64)
+		if parseErr != nil {
+			err = fmt.Errorf("%s is %q", key, props[key])
 		}
 		return n
 	}
-	s = Watermark{Epoch: number("epoch"), TxIDEpoch: number("toldEpoch"), TxID: dfs.TxID(number("txid"))}
-	return s, err
+	mark = Watermark{Epoch: number("epoch"), TxIDEpoch: number("toldEpoch"), TxID: dfs.TxID(number("txid"))}
+	return mark, err
 }

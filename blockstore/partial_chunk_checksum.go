@@ -70,16 +70,17 @@ func (r *replica) savePartialChunkChecksumLocked(crc uint32) error {
 		}
 		r.tail.file, r.tail.exists = f, true
 	}
-	b := encodePartialChunkChecksum(r.tail.chunk, crc)
-	if _, err := r.tail.file.WriteAt(b[:], 0); err != nil {
+
+	encoded := encodePartialChunkChecksum(r.tail.chunk, crc)
+	if _, err := r.tail.file.WriteAt(encoded[:], 0); err != nil {
 		return err
 	}
 	r.tail.dirty, r.tail.crc = true, crc
 	return nil
 }
 
-// replaceSyncedChecksumLocked stands in for savePartialChunkChecksumLocked on a disk without room for
-// a .tail file. It syncs the data, after which the meta file may take the new checksum.
+// replaceSyncedChecksumLocked stands in for savePartialChunkChecksumLocked on a disk without room
+// for a .tail file. It syncs the data, after which the meta file may take the new checksum.
 func (r *replica) replaceSyncedChecksumLocked(crc uint32) error {
 	chunk := r.tail.chunk
 	if err := r.data.Sync(); err != nil {
@@ -87,6 +88,7 @@ func (r *replica) replaceSyncedChecksumLocked(crc uint32) error {
 		r.vol.wal.recordFailedSync(r.id)
 		return err
 	}
+
 	if err := r.writeChunkChecksumLocked(chunk, crc); err != nil {
 		return err
 	}
@@ -137,10 +139,13 @@ func (r *replica) removePartialChunkChecksumFileLocked() {
 
 // readPartialChunkChecksumFile reads the unsynced checksum of a partial chunk from a replica's
 // .tail file. It returns false if the file is missing or invalid.
-func (v *volume) readPartialChunkChecksumFile(name string) (chunkIndex int64, crc uint32, ok bool, err error) {
+func (v *volume) readPartialChunkChecksumFile(
+	name string,
+) (chunkIndex int64, crc uint32, ok bool, err error) {
 	if name == "" {
 		return 0, 0, false, nil
 	}
+
 	b, err := vfs.ReadFile(v.fs, name, 1<<10)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, 0, false, nil
@@ -148,6 +153,7 @@ func (v *volume) readPartialChunkChecksumFile(name string) (chunkIndex int64, cr
 	if err != nil {
 		return 0, 0, false, err
 	}
+
 	chunkIndex, crc, ok = decodePartialChunkChecksum(b)
 	return chunkIndex, crc, ok, nil
 }

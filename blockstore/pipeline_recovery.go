@@ -14,12 +14,13 @@ import (
 // Append reopens a finalized replica of exactly length bytes with a new generation stamp, which may
 // equal the old one (PIPELINE_SETUP_APPEND).
 func (s *Store) Append(b dfs.Block, newGenStamp dfs.GenStamp, length int64) (*Writer, error) {
-	return s.replaceReplicaWriter(b, newGenStamp, func(x Replica) (int64, error) {
-		if x.State != dfs.ReplicaFinalized {
-			return 0, illegalStatef("Cannot append to a %v replica %v", x.State, x.Block)
+	return s.replaceReplicaWriter(b, newGenStamp, func(info Replica) (int64, error) {
+		if info.State != dfs.ReplicaFinalized {
+			return 0, illegalStatef("Cannot append to a %v replica %v", info.State, info.Block)
 		}
-		if x.Block.Length != length {
-			return 0, illegalStatef("Corrupted replica %v with a length of %d expected length is %d", x.Block, x.Block.Length, length)
+		if info.Block.Length != length {
+			return 0, illegalStatef("Corrupted replica %v with a length of %d expected length is %d",
+				info.Block, info.Block.Length, length)
 		}
 		return length, nil
 	})
@@ -36,14 +37,15 @@ func (s *Store) RecoverAppend(b dfs.Block, newGenStamp dfs.GenStamp, length int6
 //
 //	|---- acked ----|---- received ----|
 //	                ^ length may be anywhere from here to the end
-func newReplicaLengthValidator(length int64) func(x Replica) (int64, error) {
-	return func(x Replica) (int64, error) {
-		isExact := x.State == dfs.ReplicaFinalized && x.Block.Length == length
-		canTruncate := isRBWOrRWR(x.State) && x.Visible <= length && length <= x.Block.Length
+func newReplicaLengthValidator(length int64) func(info Replica) (int64, error) {
+	return func(info Replica) (int64, error) {
+		isExact := info.State == dfs.ReplicaFinalized && info.Block.Length == length
+		canTruncate := isRBWOrRWR(info.State) && info.Visible <= length && length <= info.Block.Length
 		if isExact || canTruncate {
 			return length, nil
 		}
-		return 0, illegalStatef("Corrupted %v replica %v with a length of %d expected length is %d", x.State, x.Block, x.Block.Length, length)
+		return 0, illegalStatef("Corrupted %v replica %v with a length of %d expected length is %d",
+			info.State, info.Block, info.Block.Length, length)
 	}
 }
 
@@ -56,16 +58,19 @@ func newReplicaLengthValidator(length int64) func(x Replica) (int64, error) {
 //	           seen acks
 //
 // A finalized replica whose length is in range is reopened.
-func (s *Store) RecoverWriter(b dfs.Block, newGenStamp dfs.GenStamp, minBytes, maxBytes int64) (*Writer, error) {
-	return s.replaceReplicaWriter(b, newGenStamp, func(x Replica) (int64, error) {
-		if x.State != dfs.ReplicaFinalized && !isRBWOrRWR(x.State) {
-			return 0, illegalStatef("Cannot recover a %v replica %v", x.State, x.Block)
+func (s *Store) RecoverWriter(
+	b dfs.Block, newGenStamp dfs.GenStamp, minBytes, maxBytes int64,
+) (*Writer, error) {
+	return s.replaceReplicaWriter(b, newGenStamp, func(info Replica) (int64, error) {
+		if info.State != dfs.ReplicaFinalized && !isRBWOrRWR(info.State) {
+			return 0, illegalStatef("Cannot recover a %v replica %v", info.State, info.Block)
 		}
-		if x.Visible < minBytes || x.Block.Length > maxBytes {
-			return 0, illegalStatef("Unmatched length replica %v: BytesAcked = %d, BytesRcvd = %d, BytesAcked should be >= %d and BytesRcvd <= %d",
-				x.Block, x.Visible, x.Block.Length, minBytes, maxBytes)
+		if info.Visible < minBytes || info.Block.Length > maxBytes {
+			return 0, illegalStatef("Unmatched length replica %v: BytesAcked = %d, BytesRcvd = %d, "+
+				"BytesAcked should be >= %d and BytesRcvd <= %d",
+				info.Block, info.Visible, info.Block.Length, minBytes, maxBytes)
 		}
-		return x.Visible, nil
+		return info.Visible, nil
 	})
 }
 
@@ -109,14 +114,16 @@ func (r *replica) stopWriter() {
 // replaceReplicaWriter stops a replica's writer and returns a new one. The check function validates
 // the replica and returns the length at which to resume. It runs twice: before the old writer is
 // stopped, so that a bad request does no harm, and afterwards, when the length is final.
-func (s *Store) replaceReplicaWriter(b dfs.Block, newGenStamp dfs.GenStamp, check func(Replica) (int64, error)) (*Writer, error) {
+func (s *Store) replaceReplicaWriter(
+	b dfs.Block, newGenStamp dfs.GenStamp, check func(Replica) (int64, error),
+) (*Writer, error) {
 	r, err := s.lockReplicaForNewWriter(b, newGenStamp)
 	if err != nil {
 		return nil, err
 	}
 
-	x := r.info()
-	if _, err := check(x); err != nil {
+	info := r.info()
+	if _, err := check(info); err != nil {
 		s.unlockReplica(r)
 		return nil, err
 	}
@@ -128,7 +135,7 @@ func (s *Store) replaceReplicaWriter(b dfs.Block, newGenStamp dfs.GenStamp, chec
 		return nil, err
 	}
 	// As in HDFS, a writer that announces no further bytes may try even a full disk.
-	announcesGrowth := b.Length > x.Block.Length
+	announcesGrowth := b.Length > info.Block.Length
 	if available <= 0 && (announcesGrowth || r.vol.hasSpaceLimit()) {
 		s.unlockReplica(r)
 		return nil, dfs.Errorf(dfs.NoSpace, "Out of space: %s is full", r.vol.dir)
@@ -162,14 +169,14 @@ func (s *Store) lockReplicaForNewWriter(b dfs.Block, newGenStamp dfs.GenStamp) (
 		return nil, err
 	}
 
-	x := r.info()
+	info := r.info()
 	switch {
-	case x.Block.GenStamp < b.GenStamp:
-		err = dfs.Errorf(dfs.ReplicaNotFound, "Replica %v is older than %v", x.Block, b)
-	case x.Block.GenStamp > newGenStamp:
-		err = illegalStatef("Replica %v has a newer generation stamp than %d", x.Block, newGenStamp)
-	case x.State == dfs.ReplicaRUR:
-		err = dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery", x.Block)
+	case info.Block.GenStamp < b.GenStamp:
+		err = dfs.Errorf(dfs.ReplicaNotFound, "Replica %v is older than %v", info.Block, b)
+	case info.Block.GenStamp > newGenStamp:
+		err = illegalStatef("Replica %v has a newer generation stamp than %d", info.Block, newGenStamp)
+	case info.State == dfs.ReplicaRUR:
+		err = dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery", info.Block)
 	}
 	if err != nil {
 		s.unlockReplica(r)
@@ -220,42 +227,50 @@ func (s *Store) openDataAndMetaFilesLocked(r *replica) error {
 	if r.data != nil {
 		return nil
 	}
-	err := func() (err error) {
-		if r.data, err = r.vol.fs.OpenWrite(r.dataPath()); err != nil {
-			return err
-		}
-		if r.meta, err = r.vol.fs.OpenWrite(r.metaPath()); err != nil {
-			return err
-		}
-		var h [metaHeaderSize]byte
-		if _, err := r.meta.ReadAt(h[:], 0); err != nil && err != io.EOF {
-			return err
-		}
-		if r.sum, err = parseMetaHeader(h[:]); err != nil {
-			return &dfs.Error{Kind: dfs.Corrupt, Path: r.metaPath(), Err: err}
-		}
-		return nil
-	}()
-	if err != nil {
+
+	if err := r.openFilesAndReadHeaderLocked(); err != nil {
 		r.closeFilesLocked()
 		return s.markLockedReplicaCorrupt(r, err)
 	}
 	return nil
 }
 
-// markLockedReplicaCorrupt marks a replica as corrupt and reports it to Config.OnCorrupt, unless err
-// is not the replica's fault. It returns err wrapped in a *dfs.Error. The caller must hold r.io.
+// openFilesAndReadHeaderLocked opens the data and meta files for writing, and sets r.sum from the
+// meta file's header. After an error, the caller must close the files.
+func (r *replica) openFilesAndReadHeaderLocked() (err error) {
+	if r.data, err = r.vol.fs.OpenWrite(r.dataPath()); err != nil {
+		return err
+	}
+	if r.meta, err = r.vol.fs.OpenWrite(r.metaPath()); err != nil {
+		return err
+	}
+
+	var header [metaHeaderSize]byte
+	if _, err := r.meta.ReadAt(header[:], 0); err != nil && err != io.EOF {
+		return err
+	}
+	if r.sum, err = parseMetaHeader(header[:]); err != nil {
+		return &dfs.Error{Kind: dfs.Corrupt, Path: r.metaPath(), Err: err}
+	}
+	return nil
+}
+
+// markLockedReplicaCorrupt marks a replica as corrupt and reports it to Config.OnCorrupt, unless
+// err is not the replica's fault. It returns err wrapped in a *dfs.Error. The caller must hold
+// r.io.
 func (s *Store) markLockedReplicaCorrupt(r *replica, err error) error {
 	err = s.handleIOError(r.vol, "open "+r.id.String(), err)
 	if !s.isReplicaAtFault(r.vol, err) {
 		return err
 	}
+
 	r.mu.Lock()
 	r.corrupt = true
-	x := r.infoLocked()
+	info := r.infoLocked()
 	r.mu.Unlock()
+
 	s.scheduleCorruptMarkerUpdate(r.vol, r.id)
-	s.reportCorruptReplica(r.vol, x.Block, err)
+	s.reportCorruptReplica(r.vol, info.Block, err)
 	return err
 }
 
@@ -263,22 +278,24 @@ func (s *Store) markLockedReplicaCorrupt(r *replica, err error) error {
 // replica were truncated to length bytes. It first verifies the stored chunk, because a fresh
 // checksum would hide existing corruption.
 func (s *Store) checksumAfterTruncationLocked(r *replica, length int64) (uint32, error) {
-	in := length % r.sum.chunk
-	if in == 0 {
+	partialLen := length % r.sum.chunk
+	if partialLen == 0 {
 		return 0, nil
 	}
 
 	r.mu.Lock()
 	received := r.received
 	r.mu.Unlock()
-	start := length - in
+
+	start := length - partialLen
 	chunkIndex := start / r.sum.chunk
 	buf := make([]byte, min(r.sum.chunk, received-start))
 	var stored [checksumSize]byte
 	if _, err := r.data.ReadAt(buf, start); err != nil && err != io.EOF {
 		return 0, s.markLockedReplicaCorrupt(r, err)
 	}
-	if _, err := r.meta.ReadAt(stored[:], metaHeaderSize+checksumSize*chunkIndex); err != nil && err != io.EOF {
+	metaOffset := metaHeaderSize + checksumSize*chunkIndex
+	if _, err := r.meta.ReadAt(stored[:], metaOffset); err != nil && err != io.EOF {
 		return 0, s.markLockedReplicaCorrupt(r, err)
 	}
 
@@ -287,9 +304,10 @@ func (s *Store) checksumAfterTruncationLocked(r *replica, length int64) (uint32,
 		want = r.tail.crc
 	}
 	if r.sum.computeCRC(buf) != want {
-		return 0, s.markLockedReplicaCorrupt(r, dfs.Errorf(dfs.Corrupt, "Checksum error in %s at offset %d", r.id, start))
+		err := dfs.Errorf(dfs.Corrupt, "Checksum error in %s at offset %d", r.id, start)
+		return 0, s.markLockedReplicaCorrupt(r, err)
 	}
-	return r.sum.computeCRC(buf[:in]), nil
+	return r.sum.computeCRC(buf[:partialLen]), nil
 }
 
 // truncateReplicaLocked truncates a replica to length, which must not exceed its received bytes.
@@ -297,6 +315,7 @@ func (s *Store) truncateReplicaLocked(r *replica, length int64) error {
 	r.mu.Lock()
 	received := r.received
 	r.mu.Unlock()
+
 	crc, err := s.checksumAfterTruncationLocked(r, length)
 	if err != nil {
 		return err
@@ -371,9 +390,9 @@ func (r *replica) truncateFilesLocked(length int64, lastChunkCRC uint32) error {
 
 // bumpGenStampLocked durably sets a replica's generation stamp by renaming its meta file.
 func (s *Store) bumpGenStampLocked(r *replica, genStamp dfs.GenStamp) error {
-	v := r.vol
+	vol := r.vol
 	if genStamp != r.genStamp {
-		if err := v.fs.Rename(r.metaPath(), v.metaPath(r.id, genStamp, r.dir)); err != nil {
+		if err := vol.fs.Rename(r.metaPath(), vol.metaPath(r.id, genStamp, r.dir)); err != nil {
 			return s.markReplicaUnusableLocked(r, "restamp", err)
 		}
 
@@ -389,7 +408,7 @@ func (s *Store) bumpGenStampLocked(r *replica, genStamp dfs.GenStamp) error {
 		}()
 	}
 
-	if err := v.syncReplicaDir(r.id, r.dir); err != nil {
+	if err := vol.syncReplicaDir(r.id, r.dir); err != nil {
 		r.dirSynced = false
 		return s.markReplicaUnusableLocked(r, "restamp", err)
 	}
@@ -400,16 +419,16 @@ func (s *Store) bumpGenStampLocked(r *replica, genStamp dfs.GenStamp) error {
 // moveToRBWLocked durably moves a finalized replica back to rbw/ with a new generation stamp. It
 // syncs rbw/ before finalized/, so a crash may leave both names but never neither.
 func (s *Store) moveToRBWLocked(r *replica, genStamp dfs.GenStamp) error {
-	v := r.vol
-	err := v.fs.Rename(r.metaPath(), v.metaPath(r.id, genStamp, inRBW))
+	vol := r.vol
+	err := vol.fs.Rename(r.metaPath(), vol.metaPath(r.id, genStamp, inRBW))
 	if err == nil {
-		err = v.fs.Rename(r.dataPath(), v.dataPath(r.id, inRBW))
+		err = vol.fs.Rename(r.dataPath(), vol.dataPath(r.id, inRBW))
 	}
 	if err == nil {
-		err = v.syncReplicaDir(r.id, inRBW)
+		err = vol.syncReplicaDir(r.id, inRBW)
 	}
 	if err == nil {
-		err = v.syncReplicaDir(r.id, inFinalized)
+		err = vol.syncReplicaDir(r.id, inFinalized)
 	}
 	if err != nil {
 		return s.markReplicaUnusableLocked(r, "reopen", fmt.Errorf("move to rbw: %w", err))

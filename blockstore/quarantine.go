@@ -20,8 +20,8 @@ import (
 const QuarantineDir = "aside"
 
 // quarantine is the listing of a volume's QuarantineDir. Files keep their names there, with a
-// number appended if the name is taken. The directory needs no other state: if a crash interrupts the
-// move of a replica, startup finds the rest of it unpaired, and moves that too.
+// number appended if the name is taken. The directory needs no other state: if a crash interrupts
+// the move of a replica, startup finds the rest of it unpaired, and moves that too.
 type quarantine struct {
 	io sync.Mutex // held while the directory is listed or changed
 
@@ -82,10 +82,10 @@ func (q *quarantine) countBytes() (all, purgeable int64) {
 // QuarantinedBytes returns the size of the quarantined files on the healthy volumes, and of those
 // among them that wait for SweepOptions.Purge. It does no disk I/O.
 func (s *Store) QuarantinedBytes() (all, purgeable int64) {
-	for _, v := range s.listHealthyVolumes() {
-		a, p := v.quarantine.countBytes()
-		all += a
-		purgeable += p
+	for _, vol := range s.listHealthyVolumes() {
+		volumeAll, volumePurgeable := vol.quarantine.countBytes()
+		all += volumeAll
+		purgeable += volumePurgeable
 	}
 	return all, purgeable
 }
@@ -97,6 +97,7 @@ func (v *volume) loadQuarantine() error {
 	q := &v.quarantine
 	q.io.Lock()
 	defer q.io.Unlock()
+
 	entries, err := v.fs.ReadDir(v.quarantinePath(""))
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err = v.fs.Stat(v.pool); err == nil { // do not revive a volume that was wiped
@@ -106,6 +107,7 @@ func (v *volume) loadQuarantine() error {
 	if err != nil {
 		return err
 	}
+
 	files := map[dfs.BlockID][]quarantinedFile{}
 	var bytes int64
 	for _, e := range entries {
@@ -115,6 +117,7 @@ func (v *volume) loadQuarantine() error {
 			bytes += f.Size
 		}
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.files, q.bytes = files, bytes
@@ -130,31 +133,34 @@ func (v *volume) quarantineFile(name string) error {
 
 // quarantineFileLocked is quarantineFile for a caller that holds quarantine.io.
 func (v *volume) quarantineFileLocked(name string) error {
-	e, err := v.fs.Stat(name)
+	entry, err := v.fs.Stat(name)
 	if err != nil {
 		return err
 	}
-	f := parseQuarantinedFile(e)
+
+	file := parseQuarantinedFile(entry)
 	for n := 1; ; n++ {
-		_, err := v.fs.Stat(v.quarantinePath(f.Name))
+		_, err := v.fs.Stat(v.quarantinePath(file.Name))
 		if errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 		if err != nil {
 			return err
 		}
-		f.Name = fmt.Sprintf("%s.%d", e.Name, n)
+		file.Name = fmt.Sprintf("%s.%d", entry.Name, n)
 	}
-	if err := v.fs.Rename(name, v.quarantinePath(f.Name)); err != nil {
+
+	if err := v.fs.Rename(name, v.quarantinePath(file.Name)); err != nil {
 		// To the callers, fs.ErrNotExist means that nothing is left to move.
 		if errors.Is(err, fs.ErrNotExist) {
 			err = fmt.Errorf("blockstore: %s is missing", v.quarantinePath(""))
 		}
 		return err
 	}
-	files := append(slices.Clone(v.quarantine.listFiles(f.id)), f)
+
+	files := append(slices.Clone(v.quarantine.listFiles(file.id)), file)
 	slices.SortFunc(files, func(a, b quarantinedFile) int { return strings.Compare(a.Name, b.Name) })
-	v.quarantine.setFiles(f.id, files)
+	v.quarantine.setFiles(file.id, files)
 	return nil
 }
 
@@ -165,6 +171,7 @@ func (v *volume) quarantineReplica(b dfs.Block, dir replicaDir) error {
 	if dir == inRBW {
 		names = append(names, v.partialChunkChecksumFilePath(b.ID))
 	}
+
 	v.quarantine.io.Lock()
 	defer v.quarantine.io.Unlock()
 	var errs []error
@@ -183,10 +190,11 @@ func (s *Store) displaceReplica(r *replica) (err error) {
 	defer s.removeFromReplicaMap(r)
 	r.stopWriter()
 	r.closeFilesLocked()
-	if x := r.info(); x.State == dfs.ReplicaTemporary {
+
+	if info := r.info(); info.State == dfs.ReplicaTemporary {
 		err = r.removeFilesLocked()
 	} else {
-		err = r.vol.quarantineReplica(x.Block, r.dir)
+		err = r.vol.quarantineReplica(info.Block, r.dir)
 		if s.opened.Load() { // Open syncs once for all duplicates
 			err = errors.Join(err, r.vol.syncQuarantine())
 		}
@@ -219,6 +227,7 @@ func (v *volume) listQuarantinedBlocks() (list []quarantinedBlock) {
 	v.quarantine.mu.Lock()
 	files := maps.Clone(v.quarantine.files)
 	v.quarantine.mu.Unlock()
+
 	for _, id := range slices.Sorted(maps.Keys(files)) {
 		list = append(list, quarantinedBlock{v, id, files[id]})
 	}
@@ -236,8 +245,10 @@ func (b quarantinedBlock) listReplicas() (list []dfs.Block) {
 	for _, f := range b.selectFiles(dataFile) {
 		length = max(length, f.Size)
 	}
+
 	for _, f := range b.selectFiles(metaFile) {
-		if r := (dfs.Block{ID: b.id, GenStamp: f.genStamp, Length: length}); length >= 0 && !slices.Contains(list, r) {
+		r := dfs.Block{ID: b.id, GenStamp: f.genStamp, Length: length}
+		if length >= 0 && !slices.Contains(list, r) {
 			list = append(list, r)
 		}
 	}
@@ -254,6 +265,7 @@ func (b quarantinedBlock) findLongestReplica(genStamp dfs.GenStamp) (replicaFile
 	for _, f := range b.selectFiles(tailFile) {
 		tails = append(tails, b.vol.quarantinePath(f.Name))
 	}
+
 	var candidates []replicaFiles
 	for _, meta := range b.selectFiles(metaFile) {
 		if meta.genStamp != genStamp {
@@ -261,10 +273,15 @@ func (b quarantinedBlock) findLongestReplica(genStamp dfs.GenStamp) (replicaFile
 		}
 		for _, data := range b.selectFiles(dataFile) {
 			for _, tail := range tails {
-				candidates = append(candidates, replicaFiles{b.vol.quarantinePath(data.Name), b.vol.quarantinePath(meta.Name), tail})
+				candidates = append(candidates, replicaFiles{
+					data: b.vol.quarantinePath(data.Name),
+					meta: b.vol.quarantinePath(meta.Name),
+					tail: tail,
+				})
 			}
 		}
 	}
+
 	var best replicaFiles
 	longest := &replica{}
 	for _, files := range candidates {
@@ -281,19 +298,20 @@ func (b quarantinedBlock) findLongestReplica(genStamp dfs.GenStamp) (replicaFile
 
 // openQuarantinedReader opens a quarantined replica with exactly the requested generation stamp,
 // whose verified bytes cover the requested range.
-func (s *Store) openQuarantinedReader(o ReadOptions) (*Reader, error) {
-	failure := replicaNotFoundError(o.Block)
-	for _, v := range s.listHealthyVolumes() {
-		b := quarantinedBlock{v, o.Block.ID, v.quarantine.listFiles(o.Block.ID)}
-		files, r, err := b.findLongestReplica(o.Block.GenStamp)
+func (s *Store) openQuarantinedReader(opts ReadOptions) (*Reader, error) {
+	failure := replicaNotFoundError(opts.Block)
+	for _, vol := range s.listHealthyVolumes() {
+		block := quarantinedBlock{vol, opts.Block.ID, vol.quarantine.listFiles(opts.Block.ID)}
+		files, r, err := block.findLongestReplica(opts.Block.GenStamp)
 		if err != nil {
-			failure = s.handleIOError(v, "read the quarantined "+o.Block.String(), err)
+			failure = s.handleIOError(vol, "read the quarantined "+opts.Block.String(), err)
 			continue
 		}
-		if r.written > 0 && r.written >= o.Offset+o.Length {
-			x := r.info()
-			x.Storage = "" // so that a read error is not blamed on the replica in service
-			return s.openReplicaFiles(o, r, x, files, false)
+
+		if r.written > 0 && r.written >= opts.Offset+opts.Length {
+			info := r.info()
+			info.Storage = "" // so that a read error is not blamed on the replica in service
+			return s.openReplicaFiles(opts, r, info, files, false)
 		}
 	}
 	return nil, failure
@@ -308,8 +326,10 @@ func (b quarantinedBlock) deleteFiles() (freed int64, err error) {
 	if !slices.Equal(q.listFiles(b.id), b.files) || len(b.vol.listUndeletedFiles(b.id)) > 0 {
 		return 0, nil
 	}
+
 	for i, f := range b.files {
-		if err := b.vol.fs.Remove(b.vol.quarantinePath(f.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err := b.vol.fs.Remove(b.vol.quarantinePath(f.Name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return freed, err
 		}
 		q.setFiles(b.id, b.files[i+1:])

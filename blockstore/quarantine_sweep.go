@@ -119,6 +119,7 @@ func (b quarantinedBlock) measureReplicas() error {
 		}
 		replicas[i].Length = r.written
 	}
+
 	q := &b.vol.quarantine
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -138,15 +139,18 @@ func (b quarantinedBlock) listReportEntries() []dfs.Block {
 	return []dfs.Block{{ID: b.id}}
 }
 
-// SweepQuarantine deletes the quarantined files that are no longer needed, and restores the replicas
-// that have turned out to be their blocks' last; see decideFate. It goes on after an error, and
-// returns the first. It skips volumes that are blocked or being loaded.
-func (s *Store) SweepQuarantine(ctx context.Context, o SweepOptions) (total SweepResult, failure error) {
-	for _, v := range s.listHealthyVolumes() {
-		if v.isUnresponsive() || v.lifecycle.Load() != volumeInService {
+// SweepQuarantine deletes the quarantined files that are no longer needed, and restores each
+// quarantined replica whose block has no other copy; see decideFate. It goes on after an error, and
+// returns the first one. It skips volumes that are blocked or being loaded.
+func (s *Store) SweepQuarantine(ctx context.Context, opts SweepOptions) (total SweepResult, failure error) {
+	for _, vol := range s.listHealthyVolumes() {
+		if vol.isUnresponsive() || vol.lifecycle.Load() != volumeInService {
 			continue
 		}
-		result, err := vfs.Await(v.stalls, func() (SweepResult, error) { return s.sweepVolume(ctx, v, o) })
+
+		result, err := vfs.Await(vol.stalls, func() (SweepResult, error) {
+			return s.sweepVolume(ctx, vol, opts)
+		})
 		total.Freed += result.Freed
 		total.Restored = append(total.Restored, result.Restored...)
 		failure = cmp.Or(failure, err)
@@ -154,73 +158,90 @@ func (s *Store) SweepQuarantine(ctx context.Context, o SweepOptions) (total Swee
 	return total, failure
 }
 
-func (s *Store) sweepVolume(ctx context.Context, v *volume, o SweepOptions) (result SweepResult, failure error) {
-	if err := v.loadQuarantine(); err != nil {
-		return result, s.handleIOError(v, "list the quarantine", err)
+func (s *Store) sweepVolume(
+	ctx context.Context, vol *volume, opts SweepOptions,
+) (result SweepResult, failure error) {
+	if err := vol.loadQuarantine(); err != nil {
+		return result, s.handleIOError(vol, "list the quarantine", err)
 	}
+
 	// A deferred load may have more files of its blocks to quarantine, and needs the others' space.
-	blocks := slices.DeleteFunc(v.listQuarantinedBlocks(), func(b quarantinedBlock) bool {
+	blocks := slices.DeleteFunc(vol.listQuarantinedBlocks(), func(b quarantinedBlock) bool {
 		_, err := s.findDeferredReplica(b.id)
 		return err != nil
 	})
-	needs, failure := s.fetchNeeds(ctx, blocks, o)
+	needs, failure := s.fetchNeeds(ctx, blocks, opts)
+
 	var purgeable int64
-	for _, b := range blocks {
+	for _, block := range blocks {
 		if ctx.Err() != nil {
 			return result, ctx.Err()
 		}
-		inService, _ := s.findReplica(b.id)
+
+		inService, _ := s.findReplica(block.id)
 		decide := func(r dfs.Block) fate { return decideFate(r, inService, needs[r]) }
-		r := slices.MinFunc(b.listReportEntries(), func(x, y dfs.Block) int { return cmp.Compare(decide(x), decide(y)) })
-		isUnneeded := sumFileSizes(b.files) == 0
-		switch decide(r) {
+
+		// The block's files share one fate, which is the lowest of its replicas' fates.
+		deciding := slices.MinFunc(block.listReportEntries(), func(x, y dfs.Block) int {
+			return cmp.Compare(decide(x), decide(y))
+		})
+
+		isUnneeded := sumFileSizes(block.files) == 0
+		switch decide(deciding) {
 		case fateRestore:
-			restored, err := s.restoreQuarantinedReplica(ctx, r)
+			restored, err := s.restoreQuarantinedReplica(ctx, deciding)
 			if err == nil {
 				result.Restored = append(result.Restored, restored)
 			}
 			failure = cmp.Or(failure, err)
 		case fatePurge:
-			isUnneeded = isUnneeded || o.Purge
+			isUnneeded = isUnneeded || opts.Purge
 			if !isUnneeded {
-				purgeable += sumFileSizes(b.files)
+				purgeable += sumFileSizes(block.files)
 			}
 		case fateVerifyDelete:
-			isUnneeded = (o.Deadline.IsZero() || time.Now().Before(o.Deadline)) && s.isVerified(ctx, inService)
+			hasTime := opts.Deadline.IsZero() || time.Now().Before(opts.Deadline)
+			isUnneeded = hasTime && s.isVerified(ctx, inService)
 		case fateDelete:
 			isUnneeded = true
 		}
+
 		if isUnneeded {
-			freed, err := b.deleteFiles()
+			freed, err := block.deleteFiles()
 			result.Freed += freed
 			if err != nil {
-				failure = cmp.Or(failure, s.handleIOError(v, "delete the quarantined "+b.id.String(), err))
+				err = s.handleIOError(vol, "delete the quarantined "+block.id.String(), err)
+				failure = cmp.Or(failure, err)
 			}
 		}
 	}
-	v.quarantine.mu.Lock()
-	defer v.quarantine.mu.Unlock()
-	v.quarantine.purgeable = purgeable
+
+	vol.quarantine.mu.Lock()
+	defer vol.quarantine.mu.Unlock()
+	vol.quarantine.purgeable = purgeable
 	return result, failure
 }
 
 // fetchNeeds returns the NameNode's answers about the blocks of one volume. Most replicas are not
 // needed, so it reads only those that seem to be, and then asks again with their verified lengths.
 // After an error, the missing answers are NeedUnknown.
-func (s *Store) fetchNeeds(ctx context.Context, blocks []quarantinedBlock, o SweepOptions) (map[dfs.Block]dfs.ReplicaNeed, error) {
+func (s *Store) fetchNeeds(
+	ctx context.Context, blocks []quarantinedBlock, opts SweepOptions,
+) (map[dfs.Block]dfs.ReplicaNeed, error) {
 	needs := map[dfs.Block]dfs.ReplicaNeed{{}: dfs.NeedForeign} // the files of no block
 	report := func(blocks []quarantinedBlock) error {
 		replicas := s.listUndecidedReplicas(blocks)
 		if len(replicas) == 0 {
 			return nil
 		}
-		answers, err := o.Report(ctx, replicas)
+		answers, err := opts.Report(ctx, replicas)
 		for i, need := range answers {
 			needs[replicas[i].Block] = need
 		}
 		return err
 	}
 	failure := report(blocks)
+
 	seemsNeeded := func(r dfs.Block) bool { return needs[r] == dfs.NeedLonger || needs[r] == dfs.NeedMissing }
 	var measured []quarantinedBlock
 	for _, b := range blocks {
@@ -237,6 +258,7 @@ func (s *Store) isVerified(ctx context.Context, r Replica) bool {
 	if s.BlockedFor(r.Block.ID) >= vfs.DefaultStallTimeout {
 		return false
 	}
+
 	after, err := s.awaitReplica(r.Block.ID, func() (Replica, error) {
 		if err := s.Verify(ctx, r.Block.ID); err != nil {
 			return Replica{}, err
@@ -249,21 +271,28 @@ func (s *Store) isVerified(ctx context.Context, r Replica) bool {
 // restoreQuarantinedReplica copies a quarantined replica into service. The original is then a
 // duplicate, which a later sweep deletes.
 func (s *Store) restoreQuarantinedReplica(ctx context.Context, b dfs.Block) (Replica, error) {
-	r, err := s.openQuarantinedReader(ReadOptions{Block: b, Length: b.Length, Verify: true})
+	reader, err := s.openQuarantinedReader(ReadOptions{Block: b, Length: b.Length, Verify: true})
 	if err != nil {
 		return Replica{}, err
 	}
-	defer r.Close()
-	typ, per := r.Checksum()
-	w, err := s.Create(CreateOptions{
-		Block: b, Shadow: true, Storage: r.vol.storage, Expected: b.Length, Checksum: typ, BytesPerChecksum: per,
+	defer reader.Close()
+
+	checksumType, chunkSize := reader.Checksum()
+	writer, err := s.Create(CreateOptions{
+		Block:            b,
+		Shadow:           true,
+		Storage:          reader.vol.storage,
+		Expected:         b.Length,
+		Checksum:         checksumType,
+		BytesPerChecksum: chunkSize,
 	})
 	if err != nil {
 		return Replica{}, err
 	}
-	if err := copyReplica(ctx, w, r, nil); err != nil {
-		return Replica{}, errors.Join(err, w.Close())
+
+	if err := copyReplica(ctx, writer, reader, nil); err != nil {
+		return Replica{}, errors.Join(err, writer.Close())
 	}
-	restored, err := w.Finalize()
-	return restored, errors.Join(err, w.Close())
+	restored, err := writer.Finalize()
+	return restored, errors.Join(err, writer.Close())
 }

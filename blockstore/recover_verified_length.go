@@ -29,18 +29,19 @@ func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
 		return err
 	}
 	defer data.Close()
+
 	meta, err := r.vol.fs.Open(files.meta)
 	if err != nil {
 		return err
 	}
 	defer meta.Close()
 
-	var h [metaHeaderSize]byte
-	n, err := meta.ReadAt(h[:], 0)
+	var header [metaHeaderSize]byte
+	n, err := meta.ReadAt(header[:], 0)
 	if err != nil && err != io.EOF {
 		return err
 	}
-	if r.sum, err = parseMetaHeader(h[:n]); err != nil {
+	if r.sum, err = parseMetaHeader(header[:n]); err != nil {
 		return err
 	}
 
@@ -52,13 +53,13 @@ func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
 	// Deleting a missing file is harmless.
 	r.tail.exists = true
 
-	p := validLengthFinder{r: r, data: data, meta: meta}
+	finder := validLengthFinder{r: r, data: data, meta: meta}
 	if hasTail {
-		p.tailChunk = tailChunk
-		p.tailCRC = tailCRC
-		p.hasTail = true
+		finder.tailChunk = tailChunk
+		finder.tailCRC = tailCRC
+		finder.hasTail = true
 	}
-	if err := p.verifyChunks(); err != nil {
+	if err := finder.verifyChunks(); err != nil {
 		return err
 	}
 	r.received, r.acked = r.written, r.written
@@ -88,19 +89,20 @@ func (v *validLengthFinder) verifyChunks() error {
 	}
 
 	sum := v.r.sum
-	per := max(1, min(verifyBufferSize/sum.chunk, sum.chunkCount(size)))
-	buf, sums := make([]byte, per*sum.chunk), make([]byte, per*checksumSize)
+	chunksPerRead := max(1, min(verifyBufferSize/sum.chunk, sum.chunkCount(size)))
+	buf, sums := make([]byte, chunksPerRead*sum.chunk), make([]byte, chunksPerRead*checksumSize)
 	checksums := max((metaSize-metaHeaderSize)/checksumSize, v.countChunksThroughPartialChunk())
 	chunks := min(sum.chunkCount(size), checksums)
 
-	for first := int64(0); first < chunks; first += per {
-		n := min(per, chunks-first)
+	for first := int64(0); first < chunks; first += chunksPerRead {
+		n := min(chunksPerRead, chunks-first)
 		got, err := v.data.ReadAt(buf[:n*sum.chunk], first*sum.chunk)
 		if err != nil && err != io.EOF {
 			return err
 		}
 		clear(sums)
-		if _, err := v.meta.ReadAt(sums[:n*checksumSize], metaHeaderSize+first*checksumSize); err != nil && err != io.EOF {
+		_, err = v.meta.ReadAt(sums[:n*checksumSize], metaHeaderSize+first*checksumSize)
+		if err != nil && err != io.EOF {
 			return err
 		}
 
@@ -162,7 +164,9 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 //
 // A chunk is at most 1 MiB and usually 512 bytes. With 512 lengths, the chance of a false match is
 // one in 8 million.
-func longestPrefixMatchingChecksum(sum chunkChecksummer, chunk []byte, candidates []uint32) (prefixLen, matchIndex int) {
+func longestPrefixMatchingChecksum(
+	sum chunkChecksummer, chunk []byte, candidates []uint32,
+) (prefixLen, matchIndex int) {
 	crc := uint32(0)
 	for i := range chunk {
 		crc = sum.extendCRC(crc, chunk[i:i+1])

@@ -21,12 +21,14 @@ func (s *Store) reloadBrokenReplicaLocked(r *replica) bool {
 	if !needsReload {
 		return false
 	}
+
 	r.closeFilesLocked()
 	if err := r.reloadStateFromFilesLocked(); err != nil {
 		// Ignore the result: the call only probes whether the volume has failed.
 		_ = s.handleIOError(r.vol, "reload "+r.id.String(), err)
 		return false
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.removed { // the volume failed during the reload
@@ -40,55 +42,68 @@ func (s *Store) reloadBrokenReplicaLocked(r *replica) bool {
 // stays finalized, and one whose first write failed stays RBW. Any other becomes RWR, ending at its
 // last valid checksum.
 func (r *replica) reloadStateFromFilesLocked() error {
-	v := r.vol
-	f, err := v.findBlockFiles(r.id)
+	vol := r.vol
+	files, err := vol.findBlockFiles(r.id)
 	if err != nil {
 		return err
 	}
-	best := f.indexOfNewestMetaFile()
-	if best < 0 {
+	newest := files.indexOfNewestMetaFile()
+	if newest < 0 {
 		return fs.ErrNotExist
 	}
-	meta := f.metas[best]
-	if r.dir == inFinalized && r.dirSynced && meta.dir == inFinalized && f.data[inFinalized] >= 0 {
+	meta := files.metas[newest]
+	if r.dir == inFinalized && r.dirSynced && meta.dir == inFinalized && files.data[inFinalized] >= 0 {
 		return nil
 	}
-	if f.data[inRBW] < 0 {
-		if err := v.fs.Rename(v.dataPath(r.id, inFinalized), v.dataPath(r.id, inRBW)); err != nil {
+
+	// Move to rbw/ whichever of the two files is in finalized/.
+	if files.data[inRBW] < 0 {
+		if err := vol.fs.Rename(vol.dataPath(r.id, inFinalized), vol.dataPath(r.id, inRBW)); err != nil {
 			return err
 		}
 	}
 	if meta.dir == inFinalized {
-		if err := v.fs.Rename(v.metaPath(r.id, meta.genStamp, inFinalized), v.metaPath(r.id, meta.genStamp, inRBW)); err != nil {
+		from := vol.metaPath(r.id, meta.genStamp, inFinalized)
+		if err := vol.fs.Rename(from, vol.metaPath(r.id, meta.genStamp, inRBW)); err != nil {
 			return err
 		}
 	}
-	loaded := &replica{id: r.id, vol: v}
+
+	loaded := &replica{id: r.id, vol: vol}
 	loaded.dir = inRBW
 	loaded.genStamp = meta.genStamp
 	if err := r.rewriteAfterFailedSyncLocked(loaded.filePaths()); err != nil {
 		return err
 	}
+
 	// If the meta file has no valid header, nothing was ever synced, so the replica is empty.
 	var readError *fs.PathError
 	if err := loaded.recoverLengthFromChecksums(); errors.As(err, &readError) {
 		return err
 	}
-	if loaded.written < r.logged && v.wal.holds(r.id) {
-		v.wal.recordFailedSync(r.id)
+	if loaded.written < r.logged && vol.wal.holds(r.id) {
+		vol.wal.recordFailedSync(r.id)
 		return errors.New("the files lack bytes that the next checkpoint restores from the log")
 	}
 
 	r.updateSpaceUsageLocked(loaded.written, loaded.written)
 	r.onDisk = onDisk{
-		dir: inRBW, mayHaveExcess: true, sum: loaded.sum, tail: loaded.tail,
-		written: loaded.written, synced: min(r.synced, loaded.written), usedBytes: r.usedBytes,
-		logged: min(r.logged, loaded.written),
+		dir:           inRBW,
+		mayHaveExcess: true,
+		sum:           loaded.sum,
+		tail:          loaded.tail,
+		written:       loaded.written,
+		synced:        min(r.synced, loaded.written),
+		usedBytes:     r.usedBytes,
+		logged:        min(r.logged, loaded.written),
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// An empty RBW replica tells block recovery that no byte of the block was acknowledged.
-	if r.currentStateLocked() != dfs.ReplicaRBW || r.received > 0 || loaded.written > 0 || loaded.sum.chunk == 0 {
+	isEmptyRBW := r.currentStateLocked() == dfs.ReplicaRBW && r.received <= 0 && loaded.written <= 0
+	hasMetaHeader := loaded.sum.chunk != 0
+	if !isEmptyRBW || !hasMetaHeader {
 		r.markAwaitingRecoveryLocked()
 	}
 	r.genStamp = meta.genStamp
@@ -97,10 +112,10 @@ func (r *replica) reloadStateFromFilesLocked() error {
 	return nil
 }
 
-// removeListedFilesLocked closes the replica's open files and deletes all the block files listed in
-// the argument.
+// removeListedFilesLocked closes the replica's open files and deletes all the listed files.
 func (r *replica) removeListedFilesLocked(files *blockFiles) error {
 	r.closeFilesLocked()
+
 	var names []string
 	if files.tail {
 		names = append(names, r.vol.partialChunkChecksumFilePath(r.id))
@@ -113,6 +128,7 @@ func (r *replica) removeListedFilesLocked(files *blockFiles) error {
 	for _, meta := range files.metas {
 		names = append(names, r.vol.metaPath(r.id, meta.genStamp, meta.dir))
 	}
+
 	var errs []error
 	for _, name := range names {
 		errs = append(errs, r.deleteFile(name))
@@ -156,6 +172,7 @@ func (v *volume) rewriteFileFromOffset(name string, offset int64) error {
 	if err != nil {
 		return err
 	}
+
 	size, err := f.Size()
 	switch {
 	case err != nil:

@@ -18,24 +18,24 @@ func (s *Store) AppendReplicaDigest(dst []byte, storage string) []byte {
 }
 
 // putFinalizedReplicaLocked adds or replaces an entry of sh.final.
-func (s *Store) putFinalizedReplicaLocked(sh *shard, id dfs.BlockID, e finalizedEntry) {
+func (s *Store) putFinalizedReplicaLocked(sh *shard, id dfs.BlockID, entry finalizedEntry) {
 	if old, ok := sh.final[id]; ok {
 		s.toggleInDigest(id, old)
-		if e != old {
+		if entry != old {
 			s.revokeSharedFiles(id)
 		}
 	}
-	sh.final[id] = e
-	s.toggleInDigest(id, e)
+	sh.final[id] = entry
+	s.toggleInDigest(id, entry)
 }
 
 // toggleInDigest updates a volume's digest for an entry that enters or leaves shard.final.
-func (s *Store) toggleInDigest(id dfs.BlockID, e finalizedEntry) {
-	if e.corrupt {
+func (s *Store) toggleInDigest(id dfs.BlockID, entry finalizedEntry) {
+	if entry.corrupt {
 		return
 	}
-	v := s.volumes()[e.vol]
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.digest.Toggle(id)
+	vol := s.volumes()[entry.vol]
+	vol.mu.Lock()
+	defer vol.mu.Unlock()
+	vol.digest.Toggle(id)
 }

@@ -150,13 +150,24 @@ func (r *replica) info() Replica {
 }
 
 func (r *replica) infoLocked() Replica {
-	return Replica{Block: dfs.Block{ID: r.id, GenStamp: r.genStamp, Length: r.received},
-		State: r.currentStateLocked(), Storage: r.vol.storage, Visible: r.acked, Cut: r.endFailsChecksum, Corrupt: r.corrupt}
+	return Replica{
+		Block:   dfs.Block{ID: r.id, GenStamp: r.genStamp, Length: r.received},
+		State:   r.currentStateLocked(),
+		Storage: r.vol.storage,
+		Visible: r.acked,
+		Cut:     r.endFailsChecksum,
+		Corrupt: r.corrupt,
+	}
 }
 
 func (e finalizedEntry) info(s *Store, id dfs.BlockID) Replica {
-	return Replica{Block: dfs.Block{ID: id, GenStamp: e.genStamp, Length: e.length},
-		State: dfs.ReplicaFinalized, Storage: s.volumes()[e.vol].storage, Visible: e.length, Corrupt: e.corrupt}
+	return Replica{
+		Block:   dfs.Block{ID: id, GenStamp: e.genStamp, Length: e.length},
+		State:   dfs.ReplicaFinalized,
+		Storage: s.volumes()[e.vol].storage,
+		Visible: e.length,
+		Corrupt: e.corrupt,
+	}
 }
 
 func (r *replica) dataPath() string { return r.vol.dataPath(r.id, r.dir) }
@@ -233,12 +244,13 @@ func illegalStatef(format string, args ...any) error {
 func (s *Store) getLoadedReplica(id dfs.BlockID) (Replica, bool) {
 	sh := s.shardForBlock(id)
 	sh.mu.RLock()
-	e, final := sh.final[id]
+	entry, final := sh.final[id]
 	r := sh.active[id]
 	sh.mu.RUnlock()
+
 	switch {
 	case final:
-		return e.info(s, id), true
+		return entry.info(s, id), true
 	case r != nil:
 		return r.info(), true
 	}
@@ -267,10 +279,12 @@ func (s *Store) lookupAndLockReplicaEvenIfBroken(id dfs.BlockID) (*replica, erro
 		if r == nil {
 			return nil, err
 		}
+
 		r.awaitsCheckpoint = r.vol.wal.holds(id)
 		if !r.awaitsCheckpoint {
 			return r, err
 		}
+
 		s.unlockReplica(r)
 		if err := r.vol.wal.checkpointBlock(id); err != nil {
 			return nil, err
@@ -285,15 +299,13 @@ func (s *Store) activateAndLockReplica(id dfs.BlockID) (*replica, error) {
 	for {
 		sh.mu.Lock()
 		r := sh.active[id]
-		e, final := sh.final[id]
+		entry, final := sh.final[id]
 		switch {
 		case r == nil && !final:
 			sh.mu.Unlock()
 			return nil, cmp.Or(deferredErr, replicaNotFoundError(dfs.Block{ID: id}))
 		case final:
-			r = &replica{id: id, vol: s.volumes()[e.vol],
-				onDisk: onDisk{dir: inFinalized, dirSynced: true, written: e.length, synced: e.length, usedBytes: dataAndMetaFileSize(e.length)},
-				status: status{genStamp: e.genStamp, state: dfs.ReplicaFinalized, received: e.length, acked: e.length, corrupt: e.corrupt, refuted: e.refuted}}
+			r = entry.toReplica(s, id)
 			r.io.Lock()
 			sh.active[id] = r
 			files := s.removeFinalizedReplicaLocked(sh, id)
@@ -302,6 +314,7 @@ func (s *Store) activateAndLockReplica(id dfs.BlockID) (*replica, error) {
 			return r, nil
 		}
 		sh.mu.Unlock()
+
 		r.io.Lock()
 		r.mu.Lock()
 		removed, broken := r.removed, r.broken
@@ -317,25 +330,56 @@ func (s *Store) activateAndLockReplica(id dfs.BlockID) (*replica, error) {
 	}
 }
 
+// toReplica returns the active form of an idle finalized replica.
+func (e finalizedEntry) toReplica(s *Store, id dfs.BlockID) *replica {
+	return &replica{
+		id:  id,
+		vol: s.volumes()[e.vol],
+		onDisk: onDisk{
+			dir:       inFinalized,
+			dirSynced: true,
+			written:   e.length,
+			synced:    e.length,
+			usedBytes: dataAndMetaFileSize(e.length),
+		},
+		status: status{
+			genStamp: e.genStamp,
+			state:    dfs.ReplicaFinalized,
+			received: e.length,
+			acked:    e.length,
+			corrupt:  e.corrupt,
+			refuted:  e.refuted,
+		},
+	}
+}
+
 // unlockReplica releases a replica's io lock. If the replica is finalized, the replica map goes
 // back to storing it as a compact finalizedEntry. A replica that had an I/O error and has no writer
 // is reloaded from its files, or dropped if it is temporary.
 func (s *Store) unlockReplica(r *replica) {
 	s.reloadBrokenReplicaLocked(r)
+
 	sh := s.shardForBlock(r.id)
 	sh.mu.Lock()
 	r.mu.Lock()
 	if r.currentStateLocked() == dfs.ReplicaFinalized && r.broken == nil && r.deactivateLocked(sh) {
 		// The finalizedEntry created below takes over the space accounting.
 		r.usedBytes, r.reservedBytes = 0, 0
-		e := finalizedEntry{genStamp: r.genStamp, length: r.received, vol: r.vol.index, corrupt: r.corrupt, refuted: r.refuted}
-		e.metaEpoch = s.metaEpoch.Load()
-		s.putFinalizedReplicaLocked(sh, r.id, e)
+		entry := finalizedEntry{
+			genStamp:  r.genStamp,
+			length:    r.received,
+			vol:       r.vol.index,
+			corrupt:   r.corrupt,
+			refuted:   r.refuted,
+			metaEpoch: s.metaEpoch.Load(),
+		}
+		s.putFinalizedReplicaLocked(sh, r.id, entry)
 	}
 	removed := r.removed
 	dead := r.broken != nil && r.writer == nil && (removed || r.state == dfs.ReplicaTemporary)
 	r.mu.Unlock()
 	sh.mu.Unlock()
+
 	if dead {
 		if !removed {
 			r.removeTemporaryFilesLocked()
@@ -351,13 +395,16 @@ func (s *Store) insertReplica(r *replica) error {
 	sh := s.shardForBlock(r.id)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	_, final := sh.final[r.id]
 	if old := sh.active[r.id]; old != nil || final {
-		return dfs.Errorf(dfs.AlreadyExists, "Block %v already exists and thus cannot be created", dfs.Block{ID: r.id, GenStamp: r.genStamp})
+		return dfs.Errorf(dfs.AlreadyExists, "Block %v already exists and thus cannot be created",
+			dfs.Block{ID: r.id, GenStamp: r.genStamp})
 	}
 	if err := r.vol.failureCause(); err != nil { // the volume failed after it was chosen
 		return &dfs.Error{Kind: dfs.Other, Op: "volume failed", Path: r.vol.name, Err: err}
 	}
+
 	sh.active[r.id] = r
 	r.io.Lock()
 	r.vol.replicas.Add(1)
@@ -382,6 +429,7 @@ func (s *Store) removeFromReplicaMap(r *replica) {
 	}
 	r.mu.Unlock()
 	sh.mu.Unlock()
+
 	r.subtractFromVolumeUsageLocked()
 	r.closeFilesLocked()
 	r.io.Unlock()
@@ -399,26 +447,27 @@ func (s *Store) markReplicaUnusableLocked(r *replica, op string, err error) erro
 
 // handleIOError wraps a volume's I/O error in a *dfs.Error. Unless the disk is merely full, it also
 // probes the disk, and marks the volume as failed if the probe fails.
-func (s *Store) handleIOError(v *volume, op string, err error) error {
-	return s.handleIOErrorInDir(v, v.rbwDirPath(), op, err)
+func (s *Store) handleIOError(vol *volume, op string, err error) error {
+	return s.handleIOErrorInDir(vol, vol.rbwDirPath(), op, err)
 }
 
 // handleIOErrorInDir is like handleIOError, but probes dir, which has refused a replica.
-func (s *Store) handleIOErrorInDir(v *volume, dir, op string, err error) error {
+func (s *Store) handleIOErrorInDir(vol *volume, dir, op string, err error) error {
 	var known *dfs.Error
 	if errors.As(err, &known) {
 		return err
 	}
 	if isDiskFull(err) {
-		return &dfs.Error{Kind: dfs.NoSpace, Op: op, Err: err, Path: v.name}
+		return &dfs.Error{Kind: dfs.NoSpace, Op: op, Err: err, Path: vol.name}
 	}
-	v.forgetFinalizedDirsIfMissing(err)
-	if cause := v.failureCause(); cause == nil {
-		if perr := v.probeDiskHealth(dir); perr != nil {
-			s.failVolume(v, perr)
+
+	vol.forgetFinalizedDirsIfMissing(err)
+	if cause := vol.failureCause(); cause == nil {
+		if probeErr := vol.probeDiskHealth(dir); probeErr != nil {
+			s.failVolume(vol, probeErr)
 		}
 	} else if errors.Is(err, fs.ErrClosed) {
 		err = cause // the failure closed the volume's handle during the operation
 	}
-	return &dfs.Error{Kind: dfs.Other, Op: op, Err: err, Path: v.name}
+	return &dfs.Error{Kind: dfs.Other, Op: op, Err: err, Path: vol.name}
 }

@@ -71,16 +71,16 @@ var errReplicaChanged = errors.New("blockstore: the replica moved")
 
 // OpenReader opens a range of a finalized or unfinalized replica. If a writer has not yet reached
 // the end of the range, it waits until the data arrives, the writer stops, or ctx is done.
-func (s *Store) OpenReader(ctx context.Context, o ReadOptions) (*Reader, error) {
-	r, err := s.openReader(ctx, o, false)
-	if !o.Exact || (err == nil && r.replica.Block.GenStamp == o.Block.GenStamp) {
+func (s *Store) OpenReader(ctx context.Context, opts ReadOptions) (*Reader, error) {
+	r, err := s.openReader(ctx, opts, false)
+	if !opts.Exact || (err == nil && r.replica.Block.GenStamp == opts.Block.GenStamp) {
 		return r, err
 	}
 
 	if err == nil {
 		_ = r.Close() // closing read-only files cannot lose data
 	}
-	r, quarantineErr := s.openQuarantinedReader(o)
+	r, quarantineErr := s.openQuarantinedReader(opts)
 	if quarantineErr != nil {
 		return nil, errors.Join(quarantineErr, err)
 	}
@@ -92,9 +92,9 @@ func (s *Store) OpenReader(ctx context.Context, o ReadOptions) (*Reader, error) 
 //
 // It retries if the replica's files are renamed during the open. The limit of 100 retries only
 // keeps a bug from looping forever.
-func (s *Store) openReader(ctx context.Context, o ReadOptions, exactEnd bool) (*Reader, error) {
+func (s *Store) openReader(ctx context.Context, opts ReadOptions, exactEnd bool) (*Reader, error) {
 	for tries := 0; ; tries++ {
-		rd, wait, err := s.tryOpenReader(o, exactEnd)
+		reader, wait, err := s.tryOpenReader(opts, exactEnd)
 		switch {
 		case wait != nil:
 			select {
@@ -104,7 +104,7 @@ func (s *Store) openReader(ctx context.Context, o ReadOptions, exactEnd bool) (*
 			}
 		case errors.Is(err, errReplicaChanged) && tries < 100:
 		default:
-			return rd, err
+			return reader, err
 		}
 	}
 }
@@ -112,77 +112,91 @@ func (s *Store) openReader(ctx context.Context, o ReadOptions, exactEnd bool) (*
 // tryOpenReader makes one attempt to open a reader. If the data is not written yet, it returns a
 // channel to wait on and the error to use if the caller gives up. To avoid I/O under the shard
 // lock, it opens the files unlocked and then checks that the replica has not changed.
-func (s *Store) tryOpenReader(o ReadOptions, exactEnd bool) (*Reader, <-chan struct{}, error) {
-	_, deferredErr := s.findDeferredReplica(o.Block.ID)
-	sh := s.shardForBlock(o.Block.ID)
+func (s *Store) tryOpenReader(opts ReadOptions, exactEnd bool) (*Reader, <-chan struct{}, error) {
+	_, deferredErr := s.findDeferredReplica(opts.Block.ID)
+	sh := s.shardForBlock(opts.Block.ID)
 	sh.mu.RLock()
-	e, final := sh.final[o.Block.ID]
-	r := sh.active[o.Block.ID]
+	entry, final := sh.final[opts.Block.ID]
+	r := sh.active[opts.Block.ID]
 	sh.mu.RUnlock()
 
 	if final {
-		rd, err := s.openFinalizedReader(o, e, exactEnd)
+		reader, err := s.openFinalizedReader(opts, entry, exactEnd)
 		sh.mu.RLock()
-		now, still := sh.final[o.Block.ID]
+		current, isStillFinal := sh.final[opts.Block.ID]
 		sh.mu.RUnlock()
+
 		// Ignore the corrupt flag when checking whether the replica changed during the open.
-		now.corrupt = e.corrupt
-		now.refuted = e.refuted
-		if !still || now != e {
-			if rd != nil {
-				_ = rd.Close()
+		current.corrupt = entry.corrupt
+		current.refuted = entry.refuted
+		if !isStillFinal || current != entry {
+			if reader != nil {
+				_ = reader.Close()
 			}
 			return nil, nil, errReplicaChanged
 		}
-		return rd, nil, err
+		return reader, nil, err
 	}
 
 	if r == nil {
-		return nil, nil, cmp.Or(deferredErr, replicaNotFoundError(o.Block))
+		return nil, nil, cmp.Or(deferredErr, replicaNotFoundError(opts.Block))
 	}
-	return s.openActiveReplicaReader(o, r, exactEnd)
+	return s.openActiveReplicaReader(opts, r, exactEnd)
 }
 
-func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exactEnd bool) (*Reader, error) {
-	x := e.info(s, o.Block.ID)
-	rd := &Reader{s: s, vol: s.volumes()[e.vol], replica: x, verify: o.Verify, last: checksumOverride{chunk: -1}, pending: checksumOverride{chunk: -1}}
-	if err := rd.checkGenStampAndRange(o); err != nil {
+func (s *Store) openFinalizedReader(opts ReadOptions, entry finalizedEntry, exactEnd bool) (*Reader, error) {
+	info := entry.info(s, opts.Block.ID)
+	reader := &Reader{
+		s:       s,
+		vol:     s.volumes()[entry.vol],
+		replica: info,
+		verify:  opts.Verify,
+		last:    checksumOverride{chunk: -1},
+		pending: checksumOverride{chunk: -1},
+	}
+	if err := reader.checkGenStampAndRange(opts); err != nil {
 		return nil, err
 	}
 
-	h, cached := s.shardForBlock(o.Block.ID).takeCachedFiles(o.Block.ID, e)
-	if cached && o.bypassCache {
-		_ = h.close() // closing read-only files cannot lose data
+	files, cached := s.shardForBlock(opts.Block.ID).takeCachedFiles(opts.Block.ID, entry)
+	if cached && opts.bypassCache {
+		_ = files.close() // closing read-only files cannot lose data
 		cached = false
 	}
 	if cached {
-		rd.data = h.data
-		rd.meta = h.meta
-		rd.sum = h.sum
-	} else if err := rd.openFiles(rd.vol.dataPath(x.Block.ID, inFinalized), rd.vol.metaPath(x.Block.ID, e.genStamp, inFinalized)); err != nil {
-		return nil, err
+		reader.data = files.data
+		reader.meta = files.meta
+		reader.sum = files.sum
+	} else {
+		dataPath := reader.vol.dataPath(info.Block.ID, inFinalized)
+		metaPath := reader.vol.metaPath(info.Block.ID, entry.genStamp, inFinalized)
+		if err := reader.openFiles(dataPath, metaPath); err != nil {
+			return nil, err
+		}
 	}
-	rd.cacheKey = e
+	reader.cacheKey = entry
 
-	if err := rd.setRange(o, x.Block.Length, exactEnd); err != nil {
-		_ = rd.Close()
+	if err := reader.setRange(opts, info.Block.Length, exactEnd); err != nil {
+		_ = reader.Close()
 		return nil, err
 	}
-	return rd, nil
+	return reader, nil
 }
 
 // openActiveReplicaReader opens a reader for a replica that is being written, recovered or
 // otherwise changed. It holds r.io while it opens the files.
-func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exactEnd bool) (*Reader, <-chan struct{}, error) {
+func (s *Store) openActiveReplicaReader(
+	opts ReadOptions, r *replica, exactEnd bool,
+) (*Reader, <-chan struct{}, error) {
 	r.io.Lock()
 	defer r.io.Unlock()
 
 	r.mu.Lock()
-	x := r.infoLocked()
+	info := r.infoLocked()
 	removed := r.removed
 	broken := r.broken
 	var wait <-chan struct{}
-	if o.Offset+o.Length > r.received && r.writer != nil && broken == nil {
+	if opts.Offset+opts.Length > r.received && r.writer != nil && broken == nil {
 		wait = r.writeProgressChannelLocked()
 	}
 	r.mu.Unlock()
@@ -192,40 +206,53 @@ func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exactEnd bool
 		return nil, nil, errReplicaChanged
 	case broken != nil:
 		return nil, nil, broken
-	case x.State == dfs.ReplicaTemporary:
-		return nil, nil, replicaNotFoundError(o.Block)
+	case info.State == dfs.ReplicaTemporary:
+		return nil, nil, replicaNotFoundError(opts.Block)
 	}
 
-	rd, err := s.openReplicaFiles(o, r, x, r.filePaths(), exactEnd)
-	return rd, wait, err
+	reader, err := s.openReplicaFiles(opts, r, info, r.filePaths(), exactEnd)
+	return reader, wait, err
 }
 
-// openReplicaFiles opens a reader for the files of r, whose state is x.
-func (s *Store) openReplicaFiles(o ReadOptions, r *replica, x Replica, files replicaFiles, exactEnd bool) (*Reader, error) {
-	rd := &Reader{s: s, vol: r.vol, replica: x, verify: o.Verify, last: checksumOverride{chunk: -1}, pending: checksumOverride{chunk: -1}}
-	if err := rd.checkGenStampAndRange(o); err != nil {
+// openReplicaFiles opens a reader for the files of r, whose state is info.
+func (s *Store) openReplicaFiles(
+	opts ReadOptions, r *replica, info Replica, files replicaFiles, exactEnd bool,
+) (*Reader, error) {
+	reader := &Reader{
+		s:       s,
+		vol:     r.vol,
+		replica: info,
+		verify:  opts.Verify,
+		last:    checksumOverride{chunk: -1},
+		pending: checksumOverride{chunk: -1},
+	}
+	if err := reader.checkGenStampAndRange(opts); err != nil {
 		return nil, err
 	}
-	if err := rd.openFiles(files.data, files.meta); err != nil {
+
+	if err := reader.openFiles(files.data, files.meta); err != nil {
 		return nil, err
 	}
+
 	if r.tail.dirty {
-		rd.pending = checksumOverride{r.tail.chunk, r.tail.crc}
+		reader.pending = checksumOverride{r.tail.chunk, r.tail.crc}
 	}
-	if err := rd.setRange(o, max(x.Visible, o.Offset+o.Length), exactEnd); err != nil {
-		_ = rd.Close()
+	if err := reader.setRange(opts, max(info.Visible, opts.Offset+opts.Length), exactEnd); err != nil {
+		_ = reader.Close()
 		return nil, err
 	}
-	return rd, nil
+	return reader, nil
 }
 
-func (r *Reader) checkGenStampAndRange(o ReadOptions) error {
+func (r *Reader) checkGenStampAndRange(opts ReadOptions) error {
 	b := r.replica.Block
-	if b.GenStamp < o.Block.GenStamp {
-		return dfs.Errorf(dfs.ReplicaNotFound, "Replica gen stamp < block genstamp, block=%v, replica=%v", o.Block, b)
+	if b.GenStamp < opts.Block.GenStamp {
+		return dfs.Errorf(dfs.ReplicaNotFound, "Replica gen stamp < block genstamp, block=%v, replica=%v",
+			opts.Block, b)
 	}
-	if o.Offset < 0 || o.Length < 0 || o.Length > b.Length-o.Offset {
-		return illegalStatef(" Offset %d and length %d don't match block %v ( blockLen %d )", o.Offset, o.Length, o.Block, b.Length)
+	if opts.Offset < 0 || opts.Length < 0 || opts.Length > b.Length-opts.Offset {
+		return illegalStatef(" Offset %d and length %d don't match block %v ( blockLen %d )",
+			opts.Offset, opts.Length, opts.Block, b.Length)
 	}
 	return nil
 }
@@ -240,9 +267,9 @@ func (r *Reader) openFiles(dataPath, metaPath string) (err error) {
 		return r.classifyReadError(err)
 	}
 
-	var h [metaHeaderSize]byte
-	if _, err = r.meta.ReadAt(h[:], 0); err == nil || err == io.EOF {
-		r.sum, err = parseMetaHeader(h[:])
+	var header [metaHeaderSize]byte
+	if _, err = r.meta.ReadAt(header[:], 0); err == nil || err == io.EOF {
+		r.sum, err = parseMetaHeader(header[:])
 		if err != nil {
 			err = &dfs.Error{Kind: dfs.Corrupt, Path: metaPath, Err: err}
 		}
@@ -257,21 +284,21 @@ func (r *Reader) openFiles(dataPath, metaPath string) (err error) {
 // setRange sets the byte range to read, which never extends past the offset limit. If the range
 // ends inside a chunk, it computes that chunk's checksum now, because an append could replace the
 // stored one.
-func (r *Reader) setRange(o ReadOptions, limit int64, exactEnd bool) error {
-	r.start = r.sum.alignDownToChunk(o.Offset)
+func (r *Reader) setRange(opts ReadOptions, limit int64, exactEnd bool) error {
+	r.start = r.sum.alignDownToChunk(opts.Offset)
 	r.next = r.start
-	r.end = o.Offset + o.Length
+	r.end = opts.Offset + opts.Length
 	if !exactEnd {
 		r.end = min(limit, (r.end+r.sum.chunk-1)/r.sum.chunk*r.sum.chunk)
 	}
-	if r.end%r.sum.chunk == 0 || r.next == r.end || o.DataOnly {
+	if r.end%r.sum.chunk == 0 || r.next == r.end || opts.DataOnly {
 		return nil
 	}
 
 	start := r.sum.alignDownToChunk(r.end)
 	buf := make([]byte, min(r.sum.chunk, r.replica.Block.Length-start))
-	var b [checksumSize]byte
-	if err := r.readChecksums(b[:], start/r.sum.chunk); err != nil {
+	var stored [checksumSize]byte
+	if err := r.readChecksums(stored[:], start/r.sum.chunk); err != nil {
 		return err
 	}
 	n, err := r.data.ReadAt(buf, start)
@@ -279,7 +306,7 @@ func (r *Reader) setRange(o ReadOptions, limit int64, exactEnd bool) error {
 		return r.shortReadError(start+int64(n), err)
 	}
 
-	if r.sum.firstCorruptChunk(buf, b[:]) >= 0 {
+	if r.sum.firstCorruptChunk(buf, stored[:]) >= 0 {
 		return r.checksumError(start)
 	}
 	r.last = checksumOverride{start / r.sum.chunk, r.sum.computeCRC(buf[:r.end-start])}
@@ -306,6 +333,7 @@ func (r *Reader) Read(data, sums []byte) (int, error) {
 	if !r.isBackground {
 		r.vol.recordClientActivity()
 	}
+
 	if r.next >= r.end {
 		return 0, io.EOF
 	}
@@ -350,6 +378,7 @@ func (r *Reader) readChecksums(sums []byte, firstChunk int64) error {
 		if err != nil && err != io.EOF {
 			return r.classifyReadError(err)
 		}
+
 		clear(sums[n:])
 		missing := firstChunk + int64(n)/checksumSize
 		isOverridden := missing == r.pending.chunk || missing == r.last.chunk
@@ -359,9 +388,10 @@ func (r *Reader) readChecksums(sums []byte, firstChunk int64) error {
 		}
 	}
 
-	for _, o := range [2]checksumOverride{r.pending, r.last} {
-		if i := o.chunk - firstChunk; o.chunk >= 0 && i >= 0 && i < int64(len(sums)/checksumSize) {
-			putChunkChecksum(sums, i, o.crc)
+	for _, override := range [2]checksumOverride{r.pending, r.last} {
+		i := override.chunk - firstChunk
+		if override.chunk >= 0 && i >= 0 && i < int64(len(sums)/checksumSize) {
+			putChunkChecksum(sums, i, override.crc)
 		}
 	}
 	return nil
@@ -372,11 +402,13 @@ func (r *Reader) shortReadError(offset int64, err error) error {
 	if err != nil && err != io.EOF {
 		return r.classifyReadError(err)
 	}
-	return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "%v ends at %d of %d bytes", r.replica.Block, offset, r.replica.Block.Length))
+	return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "%v ends at %d of %d bytes",
+		r.replica.Block, offset, r.replica.Block.Length))
 }
 
 func (r *Reader) checksumError(offset int64) error {
-	return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "Checksum error in %v at offset %d", r.replica.Block, offset))
+	return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "Checksum error in %v at offset %d",
+		r.replica.Block, offset))
 }
 
 // classifyReadError decides whether a failed read means that the replica is corrupt, reports it if
@@ -402,9 +434,10 @@ func (r *Reader) classifyReadError(err error) error {
 	return err
 }
 
-// isReplicaAtFault reports whether a failed access to a replica on v is evidence of corruption.
-func (s *Store) isReplicaAtFault(v *volume, err error) bool {
-	return v.failureCause() == nil && !s.closed.Load() && !isOutOfResources(err) && !errors.Is(err, vfs.ErrStalled)
+// isReplicaAtFault reports whether a failed access to a replica on vol is evidence of corruption.
+func (s *Store) isReplicaAtFault(vol *volume, err error) bool {
+	return vol.failureCause() == nil && !s.closed.Load() &&
+		!isOutOfResources(err) && !errors.Is(err, vfs.ErrStalled)
 }
 
 // hasReplicaChangedSinceOpen reports whether the open replica was deleted, truncated or given a new
@@ -419,30 +452,33 @@ func (r *Reader) hasReplicaChangedSinceOpen() bool {
 func (s *Store) markReplicaCorruptIfUnchanged(asRead Replica, cause error) bool {
 	sh := s.shardForBlock(asRead.Block.ID)
 	sh.mu.Lock()
-	e, ok := sh.final[asRead.Block.ID]
-	same := ok && e.genStamp == asRead.Block.GenStamp && e.length == asRead.Block.Length && s.volumes()[e.vol].storage == asRead.Storage
-	if same {
-		e.corrupt = true
-		s.putFinalizedReplicaLocked(sh, asRead.Block.ID, e)
+	entry, ok := sh.final[asRead.Block.ID]
+	isUnchanged := ok && entry.genStamp == asRead.Block.GenStamp && entry.length == asRead.Block.Length &&
+		s.volumes()[entry.vol].storage == asRead.Storage
+	if isUnchanged {
+		entry.corrupt = true
+		s.putFinalizedReplicaLocked(sh, asRead.Block.ID, entry)
 	}
 	sh.mu.Unlock()
-	if same {
-		s.scheduleCorruptMarkerUpdate(s.volumes()[e.vol], asRead.Block.ID)
-		s.reportCorruptReplica(s.volumes()[e.vol], asRead.Block, cause)
+
+	if isUnchanged {
+		s.scheduleCorruptMarkerUpdate(s.volumes()[entry.vol], asRead.Block.ID)
+		s.reportCorruptReplica(s.volumes()[entry.vol], asRead.Block, cause)
 	}
-	return same
+	return isUnchanged
 }
 
 // Close closes the replica's data and meta files, or keeps them open in a cache for the next
 // reader.
 func (r *Reader) Close() error {
-	h := cachedFiles{r.replica.Block.ID, r.cacheKey, r.sum, r.data, r.meta}
+	files := cachedFiles{r.replica.Block.ID, r.cacheKey, r.sum, r.data, r.meta}
 	if r.cacheKey != (finalizedEntry{}) {
-		h = r.s.shardForBlock(h.id).cacheFiles(h, &r.s.cacheBudget)
+		files = r.s.shardForBlock(files.id).cacheFiles(files, &r.s.cacheBudget)
 	}
+
 	// Forget the files: once cached, they can be taken by another reader.
 	r.data = nil
 	r.meta = nil
 	r.cacheKey = finalizedEntry{}
-	return h.close()
+	return files.close()
 }

@@ -30,9 +30,9 @@ type CreateOptions struct {
 	Block     dfs.Block // the new replica's ID and generation stamp; Length is ignored
 	Temporary bool      // the replica is copied from another DataNode, not written by a client
 	Replace   bool      // see Shadow
-	// Shadow keeps the block's existing replica in use while the new one is written. Finalize or ToRBW
-	// then replaces the existing replica if it is older or corrupt, or if Replace is set and the
-	// generation stamps are equal. Otherwise it fails with AlreadyExists.
+	// Shadow keeps the block's existing replica in use while the new one is written. Finalize or
+	// ToRBW then replaces the existing replica if it is older or corrupt, or if Replace is set and
+	// the generation stamps are equal. Otherwise it fails with AlreadyExists.
 	Shadow           bool
 	Type             dfs.StorageType  // required storage type; 0 means any
 	Storage          string           // storage ID of the preferred volume; may be empty
@@ -59,53 +59,57 @@ type Writer struct {
 }
 
 // Create creates a replica and returns its writer. It serves a new write pipeline
-// (PIPELINE_SETUP_CREATE) or, if o.Temporary is set, a block transfer from another DataNode.
-func (s *Store) Create(o CreateOptions) (*Writer, error) {
-	r, err := s.insertNewReplica(o)
+// (PIPELINE_SETUP_CREATE) or, if opts.Temporary is set, a block transfer from another DataNode.
+func (s *Store) Create(opts CreateOptions) (*Writer, error) {
+	r, err := s.insertNewReplica(opts)
 	if err != nil {
 		return nil, err
 	}
-	return s.startNewReplica(r, o)
+	return s.startNewReplica(r, opts)
 }
 
 // insertNewReplica adds an empty replica without files to the replica map, and locks its io.
-func (s *Store) insertNewReplica(o CreateOptions) (*replica, error) {
-	o.Checksum = cmp.Or(o.Checksum, dfs.ChecksumCRC32C)
-	o.BytesPerChecksum = cmp.Or(o.BytesPerChecksum, dfs.BytesPerChecksum)
-	sum, err := newChunkChecksummer(o.Checksum, o.BytesPerChecksum)
+func (s *Store) insertNewReplica(opts CreateOptions) (*replica, error) {
+	opts.Checksum = cmp.Or(opts.Checksum, dfs.ChecksumCRC32C)
+	opts.BytesPerChecksum = cmp.Or(opts.BytesPerChecksum, dfs.BytesPerChecksum)
+	sum, err := newChunkChecksummer(opts.Checksum, opts.BytesPerChecksum)
 	if err != nil {
 		return nil, err
 	}
-	if o.Block.ID == 0 || isReplacementReplicaID(o.Block.ID) {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "block id %d", o.Block.ID)
+	if opts.Block.ID == 0 || isReplacementReplicaID(opts.Block.ID) {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "block id %d", opts.Block.ID)
 	}
 
-	s.dropReplicaIfVolumeFailed(o.Block.ID)
-	v, err := s.chooseVolume(o)
+	s.dropReplicaIfVolumeFailed(opts.Block.ID)
+	vol, err := s.chooseVolume(opts)
 	if err != nil {
 		return nil, err
 	}
 
-	if o.Shadow {
-		o.Temporary = true
-		o.Block.ID |= replacementIDBit
+	if opts.Shadow {
+		opts.Temporary = true
+		opts.Block.ID |= replacementIDBit
 	}
-	r := &replica{id: o.Block.ID, vol: v, onDisk: onDisk{dir: inRBW, sum: sum},
-		status: status{genStamp: o.Block.GenStamp, state: dfs.ReplicaRBW}}
-	if o.Temporary {
+	r := &replica{
+		id:     opts.Block.ID,
+		vol:    vol,
+		onDisk: onDisk{dir: inRBW, sum: sum},
+		status: status{genStamp: opts.Block.GenStamp, state: dfs.ReplicaRBW},
+	}
+	if opts.Temporary {
 		r.dir, r.state = inTmp, dfs.ReplicaTemporary
 	}
-	if err := s.insertOrReplaceStaleReplica(r, o); err != nil {
+	if err := s.insertOrReplaceStaleReplica(r, opts); err != nil {
 		return nil, err
 	}
 
 	// Nothing may remain of an earlier replica of the block: a retried deletion would remove the
 	// new files, and a replayed record would overwrite them.
-	if err := v.finishDeletions(r.id); err != nil {
+	if err := vol.finishDeletions(r.id); err != nil {
 		s.removeFromReplicaMap(r)
-		return nil, s.handleIOError(v, "remove the earlier "+o.Block.ID.String(), err)
+		return nil, s.handleIOError(vol, "remove the earlier "+opts.Block.ID.String(), err)
 	}
-	if err := v.wal.checkpointBlock(r.id &^ replacementIDBit); err != nil { // see discardNewReplica
+	if err := vol.wal.checkpointBlock(r.id &^ replacementIDBit); err != nil { // see discardNewReplica
 		s.removeFromReplicaMap(r)
 		return nil, err
 	}
@@ -113,13 +117,14 @@ func (s *Store) insertNewReplica(o CreateOptions) (*replica, error) {
 }
 
 // startNewReplica creates a new replica's empty files and its writer, and unlocks r.io.
-func (s *Store) startNewReplica(r *replica, o CreateOptions) (*Writer, error) {
+func (s *Store) startNewReplica(r *replica, opts CreateOptions) (*Writer, error) {
 	if err := r.createFiles(nil, nil); err != nil {
 		return nil, s.discardNewReplica(r, err)
 	}
+
 	r.vol.lastCreateFailed.Store(false)
-	w := s.attachWriter(r, o.Expected)
-	w.replace, w.isTransfer = o.Replace, o.Temporary
+	w := s.attachWriter(r, opts.Expected)
+	w.replace, w.isTransfer = opts.Replace, opts.Temporary
 	return w, nil
 }
 
@@ -148,29 +153,31 @@ func (s *Store) dropReplicaIfVolumeFailed(id dfs.BlockID) {
 	if !ok {
 		return
 	}
-	if v := s.findHealthyVolumeOfReplica(old); v != nil {
-		if _, err := v.diskUsage(); err != nil {
-			_ = s.handleIOError(v, "query free space", err) // marks a dead volume as failed, which drops its replicas
+
+	if vol := s.findHealthyVolumeOfReplica(old); vol != nil {
+		if _, err := vol.diskUsage(); err != nil {
+			// Handling the error marks a dead volume as failed, which drops its replicas.
+			_ = s.handleIOError(vol, "query free space", err)
 		}
 	}
 }
 
 // insertOrReplaceStaleReplica adds r to the replica map. If the block has a replica with an older
-// generation stamp, it first displaces that one, if canReplaceStaleReplica allows it. Such a replica
-// is left behind when a pipeline drops this DataNode, and the pipeline may add the DataNode again
-// if no other is available (TestStaleReplicaIsReplacedByTransfer).
-func (s *Store) insertOrReplaceStaleReplica(r *replica, o CreateOptions) error {
+// generation stamp, it first displaces that one, if canReplaceStaleReplica allows it. Such a
+// replica is left behind when a pipeline drops this DataNode, and the pipeline may add the DataNode
+// again if no other is available (TestStaleReplicaIsReplacedByTransfer).
+func (s *Store) insertOrReplaceStaleReplica(r *replica, opts CreateOptions) error {
 	err := s.insertReplica(r)
 	if err == nil {
 		return nil
 	}
 
-	old, aerr := s.lookupAndLockReplica(r.id)
-	if aerr != nil {
+	old, lookupErr := s.lookupAndLockReplica(r.id)
+	if lookupErr != nil {
 		return err
 	}
-	x := old.info()
-	if x.Block.GenStamp >= r.genStamp || !canReplaceStaleReplica(x.State, o) {
+	oldInfo := old.info()
+	if oldInfo.Block.GenStamp >= r.genStamp || !canReplaceStaleReplica(oldInfo.State, opts) {
 		s.unlockReplica(old)
 		return err
 	}
@@ -183,8 +190,8 @@ func (s *Store) insertOrReplaceStaleReplica(r *replica, o CreateOptions) error {
 
 // canReplaceStaleReplica reports whether a stale replica may make way for a new one. A client write
 // replaces only temporary replicas, and a replica under recovery stays until that has ended.
-func canReplaceStaleReplica(state dfs.ReplicaState, o CreateOptions) bool {
-	return state == dfs.ReplicaTemporary || (o.Temporary && state != dfs.ReplicaRUR)
+func canReplaceStaleReplica(state dfs.ReplicaState, opts CreateOptions) bool {
+	return state == dfs.ReplicaTemporary || (opts.Temporary && state != dfs.ReplicaRUR)
 }
 
 // createFiles creates and opens the replica's files, with the given contents, which may be empty.
@@ -197,6 +204,7 @@ func (r *replica) createFiles(data, sums []byte) (err error) {
 			return err
 		}
 	}
+
 	if r.meta, err = r.createFile(r.metaPath()); err != nil {
 		return err
 	}
@@ -220,6 +228,7 @@ func (r *replica) createFile(name string) (vfs.File, error) {
 func (s *Store) attachWriter(r *replica, expectedLength int64) *Writer {
 	w := &Writer{s: s, r: r, expected: max(expectedLength, r.written), stopped: make(chan struct{})}
 	r.updateSpaceUsageLocked(r.written, w.expected)
+
 	r.mu.Lock()
 	r.stopWriterLocked()
 	if r.removed || s.closed.Load() {
@@ -296,7 +305,7 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 
 	// After pipeline recovery, the client resends bytes that are already stored.
 	fresh := data[r.written-offset:]
-	out, err := w.packetChecksumsForMetaFile(offset, data, sums)
+	metaSums, err := w.packetChecksumsForMetaFile(offset, data, sums)
 	if err != nil {
 		return err
 	}
@@ -309,35 +318,36 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 		return w.s.markReplicaUnusableLocked(r, "write", err)
 	}
 
-	last := chunkChecksumAt(out, int64(len(out))/checksumSize-1)
-	first := r.written / r.sum.chunk
+	lastCRC := chunkChecksumAt(metaSums, int64(len(metaSums))/checksumSize-1)
+	firstChunk := r.written / r.sum.chunk
 	// Part of this chunk is already synced, so its checksum in the meta file must stay valid. Keep
 	// the new checksum in a separate .tail file until the next sync.
-	if r.tail.pinned && first == r.tail.chunk {
-		err := r.savePartialChunkChecksumLocked(chunkChecksumAt(out, 0))
+	if r.tail.pinned && firstChunk == r.tail.chunk {
+		err := r.savePartialChunkChecksumLocked(chunkChecksumAt(metaSums, 0))
 		if isDiskFull(err) {
-			err = r.replaceSyncedChecksumLocked(chunkChecksumAt(out, 0))
+			err = r.replaceSyncedChecksumLocked(chunkChecksumAt(metaSums, 0))
 		}
 		if err != nil {
 			return w.s.markReplicaUnusableLocked(r, "write tail of", err)
 		}
-		out, first = out[checksumSize:], first+1
+		metaSums, firstChunk = metaSums[checksumSize:], firstChunk+1
 	}
 
-	if len(out) > 0 {
-		if _, err := r.meta.WriteAt(out, metaHeaderSize+checksumSize*first); err != nil {
+	if len(metaSums) > 0 {
+		if _, err := r.meta.WriteAt(metaSums, metaHeaderSize+checksumSize*firstChunk); err != nil {
 			return w.s.markReplicaUnusableLocked(r, "write checksums of", err)
 		}
 	}
 
 	r.written = end
-	r.partial = last
+	r.partial = lastCRC
 	r.dirty = true
 	w.s.scheduleWritebackLocked(r)
 	r.updateSpaceUsageLocked(end, max(w.expected, end))
 
 	if end-r.writebackOffset >= writebackInterval {
-		_ = vfs.FlushHint(r.data, r.writebackOffset, end-r.writebackOffset) // a failed writeback hint is harmless
+		// A failed writeback hint is harmless.
+		_ = vfs.FlushHint(r.data, r.writebackOffset, end-r.writebackOffset)
 		r.writebackOffset = end
 	}
 
@@ -355,10 +365,11 @@ func (w *Writer) validatePacket(offset int64, data, sums []byte, verified bool) 
 		return illegalStatef("%s has %d bytes, a packet starts at %d", r.id, r.written, offset)
 	}
 
-	in := offset % r.sum.chunk
+	offsetInChunk := offset % r.sum.chunk
 	chunks := r.sum.chunkCount(int64(len(data)))
-	if in != 0 && int64(len(data)) > r.sum.chunk-in {
-		return illegalStatef("%s: a packet of %d bytes starts at %d, inside a chunk, and crosses the chunk boundary", r.id, len(data), offset)
+	if offsetInChunk != 0 && int64(len(data)) > r.sum.chunk-offsetInChunk {
+		return illegalStatef("%s: a packet of %d bytes starts at %d, inside a chunk, "+
+			"and crosses the chunk boundary", r.id, len(data), offset)
 	}
 	if int64(len(sums)) != chunks*checksumSize {
 		return illegalStatef("%s: %d bytes of checksums for %d bytes of data", r.id, len(sums), len(data))
@@ -381,23 +392,25 @@ func (w *Writer) validatePacket(offset int64, data, sums []byte, verified bool) 
 //	packet B                      w----|        unaligned: extend the partial checksum
 func (w *Writer) packetChecksumsForMetaFile(offset int64, data, sums []byte) ([]byte, error) {
 	r := w.r
-	in, at := offset%r.sum.chunk, r.written%r.sum.chunk
-	if in != 0 {
+	offsetInChunk, partialLen := offset%r.sum.chunk, r.written%r.sum.chunk
+	if offsetInChunk != 0 {
 		putChunkChecksum(w.scratch[:], 0, r.sum.extendCRC(r.partial, data[r.written-offset:]))
 		return w.scratch[:], nil
 	}
 
-	boundary := r.written - at
-	out := sums[(boundary-offset)/r.sum.chunk*checksumSize:]
-	if at != 0 {
+	boundary := r.written - partialLen
+	metaSums := sums[(boundary-offset)/r.sum.chunk*checksumSize:]
+	if partialLen != 0 {
 		// The packet resends the start of this chunk. Use its checksum to confirm that the resent
 		// bytes equal the stored ones.
 		rest := data[r.written-offset : min(int64(len(data)), boundary+r.sum.chunk-offset)]
-		if r.sum.extendCRC(r.partial, rest) != chunkChecksumAt(out, 0) {
-			return nil, dfs.Errorf(dfs.Corrupt, "%s: a packet at %d resends bytes from offset %d that differ from the stored ones", r.id, offset, boundary)
+		if r.sum.extendCRC(r.partial, rest) != chunkChecksumAt(metaSums, 0) {
+			return nil, dfs.Errorf(dfs.Corrupt,
+				"%s: a packet at %d resends bytes from offset %d that differ from the stored ones",
+				r.id, offset, boundary)
 		}
 	}
-	return out, nil
+	return metaSums, nil
 }
 
 // Sync makes everything written so far durable.
@@ -451,6 +464,7 @@ func (r *replica) syncFilesLocked(commit bool) error {
 		_ = vfs.FlushHint(r.data, 0, 0) // the syncs report the errors
 		_ = vfs.FlushHint(r.meta, 0, 0)
 	}
+
 	if err := vfs.Barrier(r.data); err != nil {
 		return err
 	}
@@ -484,11 +498,11 @@ func (w *Writer) Close() error {
 	r := w.r
 	r.io.Lock()
 	r.mu.Lock()
-	mine := r.writer == w
+	isCurrentWriter := r.writer == w
 	removed := r.removed
 	broken := r.broken != nil
 	state := r.state
-	if mine {
+	if isCurrentWriter {
 		r.writer = nil
 		r.wakeReadersLocked()
 	}
@@ -498,7 +512,7 @@ func (w *Writer) Close() error {
 	case removed:
 		r.subtractFromVolumeUsageLocked()
 		r.closeFilesLocked()
-	case !mine: // the writer has ended, or another one or a recovery has taken over
+	case !isCurrentWriter: // the writer has ended, or another one or a recovery has taken over
 	case broken:
 		w.s.unlockReplica(r)
 		return nil
@@ -531,11 +545,13 @@ func (r *replica) removeTemporaryFilesLocked() {
 func (r *replica) removeFilesLocked() error {
 	r.closeFilesLocked()
 	if r.tail.exists {
-		_ = r.deleteFile(r.vol.partialChunkChecksumFilePath(r.id)) // ignore the error: a leftover .tail checksum file is harmless
+		// Ignore the error: a leftover .tail file is harmless.
+		_ = r.deleteFile(r.vol.partialChunkChecksumFilePath(r.id))
 	}
+
 	err := r.deleteFile(r.dataPath())
-	if merr := r.deleteFile(r.metaPath()); err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = merr
+	if metaErr := r.deleteFile(r.metaPath()); err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = metaErr
 	}
 	return err
 }
@@ -547,17 +563,19 @@ const reserveCheckInterval = 256 << 10
 // checkParityReserveLocked returns dfs.NoSpace if the replica, by growing to end bytes, is about to
 // take the space that is reserved for parity.
 func (w *Writer) checkParityReserveLocked(end int64) error {
-	v, growth := w.r.vol, end-max(w.expected, w.r.written)
-	if growth <= 0 || v.parityReserve.Load() == 0 {
+	vol, growth := w.r.vol, end-max(w.expected, w.r.written)
+	if growth <= 0 || vol.parityReserve.Load() == 0 {
 		return nil
 	}
-	available, err := v.availableSpace(false)
+
+	available, err := vol.availableSpace(false)
 	if err != nil {
-		return w.s.handleIOError(v, "query free space", err)
+		return w.s.handleIOError(vol, "query free space", err)
 	}
 	if available < growth {
-		return dfs.Errorf(dfs.NoSpace, "Out of space: %s is full", v.dir)
+		return dfs.Errorf(dfs.NoSpace, "Out of space: %s is full", vol.dir)
 	}
+
 	if available >= dataAndMetaFileSize(growth+reserveCheckInterval) {
 		w.expected = end + reserveCheckInterval
 	}

@@ -21,39 +21,51 @@ const scrubBufferSize = 256 << 10
 // Verify checks a whole replica against its checksums. On corruption it returns a Corrupt error and
 // calls OnCorrupt. A replica that failed earlier and now passes is no longer marked corrupt.
 func (s *Store) Verify(ctx context.Context, id dfs.BlockID) error {
-	r, err := s.openReplicaForVerification(ctx, id)
+	reader, err := s.openReplicaForVerification(ctx, id)
 	if err != nil {
 		return err
 	}
-	defer r.Close()
-	if err := r.readToEnd(ctx, make([]byte, min(r.end, scrubBufferSize)), nil); err != nil {
+	defer reader.Close()
+
+	if err := reader.readToEnd(ctx, make([]byte, min(reader.end, scrubBufferSize)), nil); err != nil {
 		return err
 	}
-	if !r.cacheKey.corrupt {
+	if !reader.cacheKey.corrupt {
 		return nil
 	}
-	if r.cacheKey.refuted {
-		return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "%v does not match the other blocks of its parity group or block group", r.replica.Block))
+
+	// The replica was marked as corrupt. Matching checksums alone do not clear the mark.
+	if reader.cacheKey.refuted {
+		err := dfs.Errorf(dfs.Corrupt, "%v does not match the other blocks of its parity group or block group",
+			reader.replica.Block)
+		return reader.classifyReadError(err)
 	}
-	size, err := r.meta.Size()
-	if err == nil && size != r.sum.metaFileSize(r.replica.Block.Length) {
-		err = dfs.Errorf(dfs.Corrupt, "%v doesn't have the length that its checksums cover", r.replica.Block)
+	size, err := reader.meta.Size()
+	if err == nil && size != reader.sum.metaFileSize(reader.replica.Block.Length) {
+		err = dfs.Errorf(dfs.Corrupt, "%v doesn't have the length that its checksums cover",
+			reader.replica.Block)
 	}
 	if err != nil {
-		return r.classifyReadError(err)
+		return reader.classifyReadError(err)
 	}
-	s.markVerifiedReplicaHealthy(id, r.cacheKey)
+
+	s.markVerifiedReplicaHealthy(id, reader.cacheKey)
 	return nil
 }
 
 // openReplicaForVerification opens a reader for a whole replica. It reopens the files instead of
 // using cached file descriptors.
 func (s *Store) openReplicaForVerification(ctx context.Context, id dfs.BlockID) (*Reader, error) {
-	x, ok := s.findReplica(id)
+	info, ok := s.findReplica(id)
 	if !ok {
 		return nil, replicaNotFoundError(dfs.Block{ID: id})
 	}
-	return s.OpenReader(ctx, ReadOptions{Block: dfs.Block{ID: id}, Length: x.Visible, Verify: true, bypassCache: true})
+	return s.OpenReader(ctx, ReadOptions{
+		Block:       dfs.Block{ID: id},
+		Length:      info.Visible,
+		Verify:      true,
+		bypassCache: true,
+	})
 }
 
 // readToEnd reads the rest of the replica and discards the data. It calls throttle, if not nil, for
@@ -64,6 +76,7 @@ func (r *Reader) readToEnd(ctx context.Context, buf []byte, throttle func(contex
 	}
 	r.isBackground = true
 	buf = buf[:r.sum.alignDownToChunk(int64(len(buf)))]
+
 	for {
 		err := ctx.Err()
 		if throttle != nil {
@@ -72,6 +85,7 @@ func (r *Reader) readToEnd(ctx context.Context, buf []byte, throttle func(contex
 		if err != nil {
 			return &dfs.Error{Kind: dfs.Canceled, Op: "verify", Err: err}
 		}
+
 		_, err = r.Read(buf, nil)
 		if err == io.EOF {
 			return nil
@@ -98,16 +112,19 @@ type redundantFS interface {
 
 // Scrub verifies the finalized replicas of all volumes once, sequentially. See Scrubber.Verify. An
 // error means that the scrub stopped early.
-func (s *Store) Scrub(ctx context.Context, throttle func(ctx context.Context, bytes int) error) (ScrubStats, error) {
+func (s *Store) Scrub(
+	ctx context.Context, throttle func(ctx context.Context, bytes int) error,
+) (ScrubStats, error) {
 	var total ScrubStats
-	for _, v := range s.volumes() {
-		if v.failureCause() != nil {
+	for _, vol := range s.volumes() {
+		if vol.failureCause() != nil {
 			continue
 		}
-		sc := &Scrubber{s: s, v: v}
+
+		sc := &Scrubber{s: s, v: vol}
 		for _, id := range sc.ReplicasCreatedAfter(0) {
-			st, err := sc.Verify(ctx, id, throttle)
-			total.Add(st)
+			stats, err := sc.Verify(ctx, id, throttle)
+			total.Add(stats)
 			if err != nil {
 				return total, err
 			}
@@ -186,53 +203,64 @@ func (sc *Scrubber) ReplicasCreatedAfter(sequenceNumber dfs.BlockID) []dfs.Block
 	for i := range sc.s.shards {
 		sh := &sc.s.shards[i]
 		sh.mu.RLock()
-		for id, e := range sh.final {
-			if e.vol == sc.v.index && id.SequenceNumber() > sequenceNumber {
+		for id, entry := range sh.final {
+			if entry.vol == sc.v.index && id.SequenceNumber() > sequenceNumber {
 				ids = append(ids, id)
 			}
 		}
 		sh.mu.RUnlock()
 	}
-	slices.SortFunc(ids, func(a, b dfs.BlockID) int { return cmp.Compare(a.SequenceNumber(), b.SequenceNumber()) })
+
+	slices.SortFunc(ids, func(a, b dfs.BlockID) int {
+		return cmp.Compare(a.SequenceNumber(), b.SequenceNumber())
+	})
 	return ids
 }
 
 // Verify checks a replica against its checksums and, on a RAID-5 volume, against its parity. It
 // calls throttle, if not nil, for each read. Corruption is passed to OnCorrupt and counted in the
 // result; only errors from ctx or throttle are returned.
-func (sc *Scrubber) Verify(ctx context.Context, id dfs.BlockID, throttle func(context.Context, int) error) (ScrubStats, error) {
+func (sc *Scrubber) Verify(
+	ctx context.Context, id dfs.BlockID, throttle func(context.Context, int) error,
+) (ScrubStats, error) {
 	if sc.buf == nil {
 		sc.buf = make([]byte, scrubBufferSize)
 	}
-	var st ScrubStats
-	r, err := sc.s.openReplicaForVerification(ctx, id)
+
+	var stats ScrubStats
+	reader, err := sc.s.openReplicaForVerification(ctx, id)
 	if err == nil {
-		err = r.readToEnd(ctx, sc.buf, throttle)
-		st.Bytes = r.next
-		_ = r.Close() // closing read-only files cannot lose data
+		err = reader.readToEnd(ctx, sc.buf, throttle)
+		stats.Bytes = reader.next
+		_ = reader.Close() // closing read-only files cannot lose data
 	}
 	if err == nil {
-		err = r.vol.verifyReplicaRAIDParity(ctx, r.replica.Block, throttle)
+		err = reader.vol.verifyReplicaRAIDParity(ctx, reader.replica.Block, throttle)
 	}
+
 	switch {
 	case err == nil:
-		st.Replicas = 1
+		stats.Replicas = 1
 	case dfs.Is(err, dfs.Canceled):
-		return st, err
-	case dfs.Is(err, dfs.ReplicaNotFound) || errors.Is(err, errReplicaChanged): // the replica was removed or rewritten concurrently
+		return stats, err
+	case dfs.Is(err, dfs.ReplicaNotFound) || errors.Is(err, errReplicaChanged):
+		// The replica was removed or rewritten concurrently.
 	default:
-		st.Replicas = 1
-		st.Corrupt = 1
+		stats.Replicas = 1
+		stats.Corrupt = 1
 	}
-	return st, nil
+	return stats, nil
 }
 
 // verifyReplicaRAIDParity checks the parity of a replica's files if the volume is a RAID-5 array.
 // The array repairs and reports corruption itself, so the only error returned is cancellation.
-func (v *volume) verifyReplicaRAIDParity(ctx context.Context, b dfs.Block, throttle func(context.Context, int) error) error {
+func (v *volume) verifyReplicaRAIDParity(
+	ctx context.Context, b dfs.Block, throttle func(context.Context, int) error,
+) error {
 	if v.redundant == nil {
 		return nil
 	}
+
 	for _, name := range []string{v.dataPath(b.ID, inFinalized), v.metaPath(b.ID, b.GenStamp, inFinalized)} {
 		err := v.redundant.VerifyFile(ctx, name, throttle)
 		if err != nil && ctx.Err() != nil {
@@ -258,43 +286,48 @@ const scrubFile = "scrub"
 // LoadCursor returns the volume's saved scrub progress, or the zero value if there is none.
 func (sc *Scrubber) LoadCursor() (ScrubCursor, error) {
 	name := sc.v.pool + "/" + scrubFile
-	p, err := readPropertiesFile(sc.v.fs, name)
+	props, err := readPropertiesFile(sc.v.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return ScrubCursor{}, nil
 	}
 	if err != nil {
 		return ScrubCursor{}, err
 	}
-	if p["checksum"] != p.computeCRC32C() {
+	if props["checksum"] != props.computeCRC32C() {
 		return ScrubCursor{}, fmt.Errorf("blockstore: %s: checksum mismatch", name)
 	}
-	started, startedErr := strconv.ParseInt(p["started"], 10, 64)
-	done, doneErr := strconv.ParseUint(p["done"], 10, 64)
-	end, endErr := strconv.ParseUint(p["end"], 10, 64)
-	running, runningErr := strconv.ParseInt(cmp.Or(p["running"], "0"), 10, 64)
+
+	started, startedErr := strconv.ParseInt(props["started"], 10, 64)
+	done, doneErr := strconv.ParseUint(props["done"], 10, 64)
+	end, endErr := strconv.ParseUint(props["end"], 10, 64)
+	running, runningErr := strconv.ParseInt(cmp.Or(props["running"], "0"), 10, 64)
 	if err := errors.Join(startedErr, doneErr, endErr, runningErr); err != nil {
 		return ScrubCursor{}, fmt.Errorf("blockstore: %s: %w", name, err)
 	}
+
 	return ScrubCursor{
-		Started: time.UnixMilli(started), Done: dfs.BlockID(done), End: dfs.BlockID(end),
+		Started:     time.UnixMilli(started),
+		Done:        dfs.BlockID(done),
+		End:         dfs.BlockID(end),
 		RunningTime: time.Duration(running) * time.Millisecond,
 	}, nil
 }
 
 // SaveCursor durably stores the volume's scrub progress.
-func (sc *Scrubber) SaveCursor(c ScrubCursor) error {
+func (sc *Scrubber) SaveCursor(cursor ScrubCursor) error {
 	if err := sc.Err(); err != nil {
 		return err
 	}
-	p := javaProperties{
+
+	props := javaProperties{
 		"layoutVersion": layoutVersion,
-		"started":       strconv.FormatInt(c.Started.UnixMilli(), 10),
-		"done":          strconv.FormatUint(uint64(c.Done), 10),
-		"end":           strconv.FormatUint(uint64(c.End), 10),
+		"started":       strconv.FormatInt(cursor.Started.UnixMilli(), 10),
+		"done":          strconv.FormatUint(uint64(cursor.Done), 10),
+		"end":           strconv.FormatUint(uint64(cursor.End), 10),
 	}
-	if c.RunningTime > 0 {
-		p["running"] = strconv.FormatInt(c.RunningTime.Milliseconds(), 10)
+	if cursor.RunningTime > 0 {
+		props["running"] = strconv.FormatInt(cursor.RunningTime.Milliseconds(), 10)
 	}
-	p["checksum"] = p.computeCRC32C()
-	return sc.v.writeProperties(sc.v.pool+"/"+scrubFile, p)
+	props["checksum"] = props.computeCRC32C()
+	return sc.v.writeProperties(sc.v.pool+"/"+scrubFile, props)
 }

@@ -20,8 +20,11 @@ func (r *Reader) PeekChecksums(sums []byte) error { return r.readChecksums(sums,
 // reader. Except at the end of the range, n must be a multiple of the checksum chunk size.
 func (r *Reader) Send(conn net.Conn, n int64) error {
 	if n > r.end-r.next || (n%r.sum.chunk != 0 && r.next+n != r.end) {
-		return dfs.Errorf(dfs.IllegalArgument, "cannot send %d bytes of the range from %d to %d, with chunks of %d", n, r.next, r.end, r.sum.chunk)
+		return dfs.Errorf(dfs.IllegalArgument,
+			"cannot send %d bytes of the range from %d to %d, with chunks of %d",
+			n, r.next, r.end, r.sum.chunk)
 	}
+
 	r.vol.recordClientActivity()
 	sent := vfs.Sendfile(conn, r.data, r.next, n)
 	r.next += sent
@@ -29,6 +32,8 @@ func (r *Reader) Send(conn net.Conn, n int64) error {
 	if n == 0 {
 		return nil
 	}
+
+	// Copy what sendfile has not sent. The read and the write report any error.
 	rest := make([]byte, n)
 	if got, err := r.data.ReadAt(rest, r.next); got < len(rest) {
 		if err == nil {

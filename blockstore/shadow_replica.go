@@ -22,21 +22,37 @@ func (w *Writer) finalizeReplacementReplica(state dfs.ReplicaState, dir replicaD
 		return Replica{}, err
 	}
 
-	to := &replica{id: r.id &^ replacementIDBit, vol: r.vol,
-		onDisk: onDisk{dir: dir, sum: r.sum, written: r.written, synced: r.synced, partial: r.partial, tail: r.tail},
-		status: status{genStamp: r.genStamp, state: dfs.ReplicaTemporary, received: r.written, acked: r.written}}
-	err := s.evictReplica(to.id, to.genStamp, w)
+	final := &replica{
+		id:  r.id &^ replacementIDBit,
+		vol: r.vol,
+		onDisk: onDisk{
+			dir:     dir,
+			sum:     r.sum,
+			written: r.written,
+			synced:  r.synced,
+			partial: r.partial,
+			tail:    r.tail,
+		},
+		status: status{
+			genStamp: r.genStamp,
+			state:    dfs.ReplicaTemporary,
+			received: r.written,
+			acked:    r.written,
+		},
+	}
+
+	err := s.evictReplica(final.id, final.genStamp, w)
 	if err == nil {
-		err = s.insertReplica(to)
+		err = s.insertReplica(final)
 	}
 	if err != nil {
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
 
-	if err := renameReplacementFiles(r, to); err != nil {
+	if err := renameReplacementFiles(r, final); err != nil {
 		err = s.markReplicaUnusableLocked(r, "finalize", err)
-		s.removeFromReplicaMap(to)
+		s.removeFromReplicaMap(final)
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
@@ -46,12 +62,12 @@ func (w *Writer) finalizeReplacementReplica(state dfs.ReplicaState, dir replicaD
 	r.mu.Unlock()
 	s.removeFromReplicaMap(r)
 
-	to.updateSpaceUsageLocked(to.written, to.written)
-	to.mu.Lock()
-	x := to.endWriteLocked(state) // only now may a block report list it
-	to.mu.Unlock()
-	s.unlockReplica(to)
-	return x, nil
+	final.updateSpaceUsageLocked(final.written, final.written)
+	final.mu.Lock()
+	info := final.endWriteLocked(state) // only now may a block report list it
+	final.mu.Unlock()
+	s.unlockReplica(final)
+	return info, nil
 }
 
 // evictReplica displaces a block's existing replica to make way for one with the given generation
@@ -76,19 +92,20 @@ func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, w *Writer) e
 	}
 
 	old.mu.Lock()
-	x, corrupt := old.infoLocked(), old.corrupt
-	missedRecovery := x.State == dfs.ReplicaRUR && old.recoveryID <= genStamp
+	info, corrupt := old.infoLocked(), old.corrupt
+	missedRecovery := info.State == dfs.ReplicaRUR && old.recoveryID <= genStamp
 	old.mu.Unlock()
 
-	isFinalized := x.State == dfs.ReplicaFinalized
-	isOlder, isNewer := x.Block.GenStamp < genStamp, x.Block.GenStamp > genStamp
+	isFinalized := info.State == dfs.ReplicaFinalized
+	isOlder, isNewer := info.Block.GenStamp < genStamp, info.Block.GenStamp > genStamp
 	isReplaceable := isFinalized && !isNewer && (isOlder || corrupt || w.replace)
-	isAbandoned := id.IsStriped() && !isFinalized && x.State != dfs.ReplicaTemporary && !isNewer
-	yieldsToTransfer := w.isTransfer && isRBWOrRWR(x.State) && isOlder
+	isAbandoned := id.IsStriped() && !isFinalized && info.State != dfs.ReplicaTemporary && !isNewer
+	yieldsToTransfer := w.isTransfer && isRBWOrRWR(info.State) && isOlder
 	mayEvict := isReplaceable || isAbandoned || missedRecovery || yieldsToTransfer
 	if !mayEvict {
 		s.unlockReplica(old)
-		return dfs.Errorf(dfs.AlreadyExists, "Block %v already exists in state %v and thus cannot be replaced", x.Block, x.State)
+		return dfs.Errorf(dfs.AlreadyExists, "Block %v already exists in state %v and thus cannot be replaced",
+			info.Block, info.State)
 	}
 	return s.displaceReplica(old)
 }
@@ -96,8 +113,8 @@ func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, w *Writer) e
 // renameReplacementFiles durably renames the files of a replica that was written under a temporary
 // block ID, giving them the block's real ID.
 func renameReplacementFiles(shadow, final *replica) (err error) {
-	v := shadow.vol
-	if err := v.finishDeletions(final.id); err != nil {
+	vol := shadow.vol
+	if err := vol.finishDeletions(final.id); err != nil {
 		return err
 	}
 	defer func() {
@@ -106,16 +123,16 @@ func renameReplacementFiles(shadow, final *replica) (err error) {
 		}
 	}()
 
-	if err := v.createFinalizedDirIfMissing(final.id); err != nil {
+	if err := vol.createFinalizedDirIfMissing(final.id); err != nil {
 		return err
 	}
-	if err := v.fs.Rename(shadow.metaPath(), final.metaPath()); err != nil {
+	if err := vol.fs.Rename(shadow.metaPath(), final.metaPath()); err != nil {
 		return err
 	}
-	if err := v.fs.Rename(shadow.dataPath(), final.dataPath()); err != nil {
+	if err := vol.fs.Rename(shadow.dataPath(), final.dataPath()); err != nil {
 		return err
 	}
-	if err := v.syncReplicaDir(final.id, final.dir); err != nil {
+	if err := vol.syncReplicaDir(final.id, final.dir); err != nil {
 		return err
 	}
 	final.dirSynced = true

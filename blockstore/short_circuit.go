@@ -35,31 +35,33 @@ func (f *SharedFiles) Close() error { return f.reader.Close() }
 func (s *Store) OpenSharedFiles(b dfs.Block) (*SharedFiles, error) {
 	// A passed descriptor shares its file offset, which sendfile uses, with the client. So it must
 	// neither come from the descriptor cache nor enter it.
-	r, _, err := s.tryOpenReader(ReadOptions{Block: b, bypassCache: true}, true)
+	reader, _, err := s.tryOpenReader(ReadOptions{Block: b, bypassCache: true}, true)
 	if err != nil {
 		return nil, err
 	}
-	isIdle := r.cacheKey != finalizedEntry{}
-	r.cacheKey = finalizedEntry{}
-	files := &SharedFiles{Data: rawFile(r.data), Meta: rawFile(r.meta), reader: r}
+	isIdle := reader.cacheKey != finalizedEntry{}
+	reader.cacheKey = finalizedEntry{}
+	files := &SharedFiles{Data: rawFile(reader.data), Meta: rawFile(reader.meta), reader: reader}
+
 	var reason string
 	switch {
 	case !isIdle:
 		reason = "is being changed"
-	case r.replica.Corrupt:
+	case reader.replica.Corrupt:
 		reason = "is corrupt"
-	case r.replica.Block.Length < b.Length:
+	case reader.replica.Block.Length < b.Length:
 		reason = "has been truncated"
 	case files.Data == nil || files.Meta == nil:
 		reason = "is not stored in plain files"
-	case r.vol.storageType == dfs.StorageRAMDisk:
+	case reader.vol.storageType == dfs.StorageRAMDisk:
 		reason = "is on RAM_DISK, where Hadoop's client would skip checksums"
 	default:
-		r.vol.recordClientActivity()
+		reader.vol.recordClientActivity()
 		return files, nil
 	}
-	_ = r.Close() // closing read-only files cannot lose data
-	return nil, dfs.Errorf(dfs.Unsupported, "Replica %v %s", r.replica.Block, reason)
+
+	_ = reader.Close() // closing read-only files cannot lose data
+	return nil, dfs.Errorf(dfs.Unsupported, "Replica %v %s", reader.replica.Block, reason)
 }
 
 // rawFile returns f's descriptor, or nil if it has none.
@@ -94,12 +96,14 @@ func (s *Store) unshareMetaFileLocked(r *replica, length int64) error {
 	if s.cfg.LocalReaders == nil || !s.cfg.LocalReaders.HasReaders(r.id) {
 		return nil
 	}
+
 	defer r.closeFilesLocked()
 	s.metaEpoch.Add(1)
 	err := r.vol.replaceFileWithCopy(r.metaPath(), r.meta, r.sum.metaFileSize(r.written))
 	if isDiskFull(err) {
 		return nil // the replica is intact, and a truncation must be able to free space
 	}
+
 	if err == nil {
 		err = r.vol.syncReplicaDir(r.id, r.dir)
 	}
@@ -126,6 +130,7 @@ func (v *volume) copyAndRename(name, temp string, original io.ReaderAt, size int
 	if err != nil {
 		return err
 	}
+
 	if _, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(original, 0, size)); err == nil {
 		err = f.Sync()
 	}
@@ -144,6 +149,7 @@ func (r *Reader) mayHaveOldMetaFile() bool {
 	if r.cacheKey == (finalizedEntry{}) {
 		return false
 	}
+
 	sh := r.s.shardForBlock(r.replica.Block.ID)
 	sh.mu.RLock()
 	defer sh.mu.RUnlock()

@@ -24,39 +24,42 @@ import (
 const shortStallTimeout = vfs.DefaultStallTimeout + vfs.DefaultStallTimeout/4
 
 // watchForStalls routes a new volume's I/O through a stall detector.
-func (s *Store) watchForStalls(v *volume) {
-	v.stalls = vfs.NewStallDetector(vfs.StallOptions{
-		Timeout:   min(v.config.StallTimeout, vfs.DefaultStallTimeout),
-		CanBypass: func() bool { return s.shouldFailStalledVolume(v) },
-		OnStall:   func(err error) { s.failVolume(v, err) },
+func (s *Store) watchForStalls(vol *volume) {
+	vol.stalls = vfs.NewStallDetector(vfs.StallOptions{
+		Timeout:   min(vol.config.StallTimeout, vfs.DefaultStallTimeout),
+		CanBypass: func() bool { return s.shouldFailStalledVolume(vol) },
+		OnStall:   func(err error) { s.failVolume(vol, err) },
 		OnRecover: s.cfg.OnStallEnded,
-		Timer:     v.config.stallTimer,
+		Timer:     vol.config.stallTimer,
 	})
-	v.stalls.SetInterruptible(true) // until finishLoading, so that the other volumes can start
-	v.fs = v.stalls.Watch(v.fs)
+	vol.stalls.SetInterruptible(true) // until finishLoading, so that the other volumes can start
+	vol.fs = vol.stalls.Watch(vol.fs)
 }
 
 // shouldFailStalledVolume reports whether the store has waited long enough for a blocked volume.
 // Open waits indefinitely for one without which it would fail.
-func (s *Store) shouldFailStalledVolume(v *volume) bool {
+func (s *Store) shouldFailStalledVolume(vol *volume) bool {
 	var unusable []error
 	hasSubstitute := false
-	for _, o := range s.configuredVolumes() {
-		if o.failureCause() != nil || o.stalls.IsSuspect() {
+	for _, other := range s.configuredVolumes() {
+		if other.failureCause() != nil || other.stalls.IsSuspect() {
 			unusable = append(unusable, vfs.ErrStalled)
 		} else {
 			hasSubstitute = true
 		}
 	}
-	if !s.opened.Load() && CheckFailedVolumes(unusable, len(s.volumes()), s.cfg.FailedVolumesTolerated) != nil {
+
+	if !s.opened.Load() &&
+		CheckFailedVolumes(unusable, len(s.volumes()), s.cfg.FailedVolumesTolerated) != nil {
 		return false
 	}
-	timeout := v.config.StallTimeout
-	isLoading := v.stalls.IsInterruptible()
+
+	timeout := vol.config.StallTimeout
+	isLoading := vol.stalls.IsInterruptible()
 	if hasSubstitute && (isLoading || s.stallWaiters.Load() > 0) {
 		timeout = min(timeout, shortStallTimeout)
 	}
-	return v.stalls.BlockedFor() >= timeout
+	return vol.stalls.BlockedFor() >= timeout
 }
 
 // ShortenStallTimeouts makes a blocked volume fail within half a minute if another one works, until
@@ -89,11 +92,11 @@ func (s *Store) findStallDetector(id dfs.BlockID) *vfs.StallDetector {
 func (v *volume) isUnresponsive() bool { return v.stalls.BlockedFor() >= vfs.DefaultStallTimeout }
 
 // finishLoading ends the part of a volume's life in which a stall interrupts every operation.
-func (s *Store) finishLoading(v *volume) {
-	v.stalls.SetInterruptible(false)
-	if err := v.stalls.Err(); err != nil {
-		s.failVolume(v, err)
-		s.dropVolumeReplicas(v, err) // some may have been loaded since the failure
+func (s *Store) finishLoading(vol *volume) {
+	vol.stalls.SetInterruptible(false)
+	if err := vol.stalls.Err(); err != nil {
+		s.failVolume(vol, err)
+		s.dropVolumeReplicas(vol, err) // some may have been loaded since the failure
 	}
 }
 
@@ -137,11 +140,12 @@ func (s *Store) isBlocked(name string) bool {
 // ResponsiveStalledVolumes returns the volumes that have stalled and now respond again. AddVolume
 // returns them to service.
 func (s *Store) ResponsiveStalledVolumes() (list []VolumeConfig) {
-	for _, v := range s.configuredVolumes() {
-		if v.hasStalled() && !s.isBlocked(v.name) {
-			c := v.config
-			c.MustExist = c.MustExist || v.storage != "" // its disk may have been unmounted meanwhile
-			list = append(list, c)
+	for _, vol := range s.configuredVolumes() {
+		if vol.hasStalled() && !s.isBlocked(vol.name) {
+			config := vol.config
+			// The disk may have been unmounted meanwhile.
+			config.MustExist = config.MustExist || vol.storage != ""
+			list = append(list, config)
 		}
 	}
 	return list

@@ -44,25 +44,32 @@ func (v *volume) saveStoppedReplicas(list []stoppedReplica) error {
 
 // restoreStoppedReplicas returns the listed replicas of a loaded volume to state RBW. If the list
 // is missing or corrupt, they stay RWR, which is always safe.
-func (s *Store) restoreStoppedReplicas(v *volume) {
-	data, err := vfs.ReadFile(v.fs, v.stoppedFilePath(), maxStoppedFileSize)
+func (s *Store) restoreStoppedReplicas(vol *volume) {
+	data, err := vfs.ReadFile(vol.fs, vol.stoppedFilePath(), maxStoppedFileSize)
 	end := len(data) - crc32.Size
-	if err != nil || end < 0 || binary.BigEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], protocol.Castagnoli) {
+	if err != nil || end < 0 {
 		return
 	}
+	if binary.BigEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], protocol.Castagnoli) {
+		return
+	}
+
 	list := make([]stoppedReplica, end/binary.Size(stoppedReplica{}))
 	if _, err := binary.Decode(data[:end], binary.BigEndian, list); err != nil {
 		return
 	}
-	for _, e := range list {
-		r, err := s.lookupAndLockReplica(e.ID)
+
+	for _, entry := range list {
+		r, err := s.lookupAndLockReplica(entry.ID)
 		if err != nil {
 			continue
 		}
+
 		r.mu.Lock()
-		if r.vol == v && r.currentStateLocked() == dfs.ReplicaRWR && r.genStamp == e.GenStamp && r.received == e.Received {
+		isUnchanged := r.genStamp == entry.GenStamp && r.received == entry.Received
+		if r.vol == vol && r.currentStateLocked() == dfs.ReplicaRWR && isUnchanged {
 			r.markBeingWrittenLocked()
-			r.acked = e.Acked
+			r.acked = entry.Acked
 		}
 		r.mu.Unlock()
 		s.unlockReplica(r)

@@ -20,8 +20,8 @@ import (
 // Errors are *dfs.Error values of kind ReplicaNotFound, AlreadyExists, NoSpace, Corrupt (checksum
 // mismatch), IllegalState (wrong state, generation stamp or length) or RecoveryInProgress, or of
 // kind Other wrapping a disk error. From a read or a write, ReplicaNotFound means only that no
-// replica is in service. The calls whose results are evidence (lookups, block recovery and deletion)
-// tell an absent replica from an unknown one; see Lookup.
+// replica is in service. The calls whose results are evidence (lookups, block recovery and
+// deletion) tell an absent replica from an unknown one; see Lookup.
 type Store struct {
 	parityReserve atomic.Int64 // bytes on each volume; see ReserveSpaceForParity
 
@@ -60,8 +60,9 @@ type Store struct {
 
 // Open opens the volumes, formats empty ones and loads their replicas. A volume with an I/O error
 // is marked as failed and still appears in Volumes. Open fails if a volume is locked or belongs to
-// another cluster or DataNode, which indicates a misconfiguration. As in HDFS, a volume with another
-// block pool of the same cluster gets the new pool beside it; see ListUnusedPools. The steps are:
+// another cluster or DataNode, which indicates a misconfiguration. As in HDFS, a volume with
+// another block pool of the same cluster gets the new pool beside it; see ListUnusedPools. The
+// steps are:
 //
 //	open       lock each volume and read its identity
 //	format     empty volumes, only if all the others agree
@@ -78,6 +79,7 @@ func Open(cfg Config) (*Store, error) {
 		s.shards[i].final = map[dfs.BlockID]finalizedEntry{}
 		s.shards[i].active = map[dfs.BlockID]*replica{}
 	}
+
 	var vols []*volume
 	for i, c := range cfg.Volumes {
 		vols = append(vols, s.newVolume(i, c))
@@ -105,48 +107,52 @@ func Open(cfg Config) (*Store, error) {
 func (s *Store) openVolumes() error {
 	owner := map[string]*volume{}
 	var first *volume
-	for _, v := range s.volumes() {
-		if v.failureCause() != nil {
+	for _, vol := range s.volumes() {
+		if vol.failureCause() != nil {
 			continue // skip a volume whose VolumeConfig.Err is set
 		}
 
 		// Read all volumes before formatting any, so that a misconfiguration changes nothing.
-		uuid, err := v.open(s.cfg.Cluster)
+		uuid, err := vol.open(s.cfg.Cluster)
 		if err != nil {
-			if err := s.handleStartupError(v, err); err != nil {
+			if err := s.handleStartupError(vol, err); err != nil {
 				return err
 			}
 			continue
 		}
-		if !v.isFormatted() {
+		if !vol.isFormatted() {
 			continue
 		}
 
-		if other := owner[v.storage]; other != nil {
-			return volumeIdentityErrorf("%s and %s have the same storage id %s: one is a copy of the other", other.name, v.name, v.storage)
+		if other := owner[vol.storage]; other != nil {
+			return volumeIdentityErrorf("%s and %s have the same storage id %s: one is a copy of the other",
+				other.name, vol.name, vol.storage)
 		}
-		owner[v.storage] = v
+		owner[vol.storage] = vol
 		if first == nil {
-			first, s.uuid = v, uuid
+			first, s.uuid = vol, uuid
 		} else if uuid != s.uuid {
 			return volumeIdentityErrorf("%s belongs to DataNode %s, but %s to DataNode %s; "+
-				"check that every disk is mounted. If so, merge them: start once with one DataNode's volumes in "+
-				"redoubt.datanode.import.dir instead of dfs.datanode.data.dir", first.name, s.uuid, v.name, uuid)
+				"check that every disk is mounted. "+
+				"If so, merge them: start once with one DataNode's volumes in "+
+				"redoubt.datanode.import.dir instead of dfs.datanode.data.dir",
+				first.name, s.uuid, vol.name, uuid)
 		}
 	}
 
 	if s.uuid == "" {
 		s.uuid = newUUID()
 	}
-	for _, v := range s.volumes() {
-		if v.failureCause() != nil {
+
+	for _, vol := range s.volumes() {
+		if vol.failureCause() != nil {
 			continue
 		}
-		err := v.format(s.cfg.Cluster, s.uuid)
+		err := vol.format(s.cfg.Cluster, s.uuid)
 		if err == nil {
-			err = v.prepareDirectories()
+			err = vol.prepareDirectories()
 		}
-		if err := s.handleStartupError(v, err); err != nil {
+		if err := s.handleStartupError(vol, err); err != nil {
 			return err
 		}
 	}
@@ -169,26 +175,33 @@ func (s *Store) Close() error {
 	}
 
 	var errs []error
-	for _, v := range s.volumes() {
-		errs = append(errs, v.closeWAL())
+	for _, vol := range s.volumes() {
+		errs = append(errs, vol.closeWAL())
 	}
 
 	stopped := map[*volume][]stoppedReplica{}
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.RLock()
-		list := slices.Collect(maps.Values(sh.active))
+		active := slices.Collect(maps.Values(sh.active))
 		sh.mu.RUnlock()
 		sh.closeFileCache()
-		for _, r := range list {
+
+		for _, r := range active {
 			r.mu.Lock()
 			r.stopWriterLocked()
 			r.mu.Unlock()
+
 			r.io.Lock()
 			r.closeFilesLocked()
 			_ = r.mergePartialChunkChecksumLocked() // after a failure, the .tail file still applies
-			if x, ok := r.blockReportEntry(); ok && x.State == dfs.ReplicaRBW {
-				stopped[r.vol] = append(stopped[r.vol], stoppedReplica{r.id, x.Block.GenStamp, x.Block.Length, x.Visible})
+			if info, ok := r.blockReportEntry(); ok && info.State == dfs.ReplicaRBW {
+				stopped[r.vol] = append(stopped[r.vol], stoppedReplica{
+					ID:       r.id,
+					GenStamp: info.Block.GenStamp,
+					Received: info.Block.Length,
+					Acked:    info.Visible,
+				})
 			}
 			r.io.Unlock()
 		}
@@ -196,43 +209,45 @@ func (s *Store) Close() error {
 
 	s.watermarkWrites.Wait()
 	s.notifier.stop() // wait for queued callbacks, which may still write to the volumes
-	for _, v := range s.volumes() {
-		if len(stopped[v]) > 0 && v.failureCause() == nil {
-			_ = v.saveStoppedReplicas(stopped[v]) // after a failure, they are loaded as RWR
+	for _, vol := range s.volumes() {
+		if len(stopped[vol]) > 0 && vol.failureCause() == nil {
+			_ = vol.saveStoppedReplicas(stopped[vol]) // after a failure, they are loaded as RWR
 		}
-		errs = append(errs, v.unlock())
+		errs = append(errs, vol.unlock())
 	}
 	return errors.Join(errs...)
 }
 
-func (s *Store) newVolume(index int, c VolumeConfig) *volume {
-	v := &volume{
+func (s *Store) newVolume(index int, config VolumeConfig) *volume {
+	vol := &volume{
 		index:       uint16(index),
-		config:      c,
-		fs:          c.FS,
-		dir:         c.Dir,
-		name:        c.Label(),
-		storageType: cmp.Or(c.Type, dfs.StorageDisk),
-		capacity:    c.Capacity,
-		err:         c.Err,
+		config:      config,
+		fs:          config.FS,
+		dir:         config.Dir,
+		name:        config.Label(),
+		storageType: cmp.Or(config.Type, dfs.StorageDisk),
+		capacity:    config.Capacity,
+		err:         config.Err,
 		undeleted:   map[dfs.BlockID][]undeletedFile{},
 		quarantine:  quarantine{measured: map[dfs.BlockID]measurement{}},
 	}
-	if v.fs == nil {
-		v.fs = s.cfg.FS
+
+	if vol.fs == nil {
+		vol.fs = s.cfg.FS
 	}
-	v.redundant, _ = v.fs.(redundantFS)
-	s.watchForStalls(v)
-	v.watermarkSlot = make(chan struct{}, 1)
-	v.setFanOut(32)
-	v.wal = newWAL(s, v, c.NoWAL)
-	v.onVersionRecreated = s.cfg.OnVersionRecreated
-	v.parityReserve = &s.parityReserve
-	v.reservation = Reservation{Bytes: s.cfg.Reserved}
+	vol.redundant, _ = vol.fs.(redundantFS)
+	s.watchForStalls(vol)
+
+	vol.watermarkSlot = make(chan struct{}, 1)
+	vol.setFanOut(32)
+	vol.wal = newWAL(s, vol, config.NoWAL)
+	vol.onVersionRecreated = s.cfg.OnVersionRecreated
+	vol.parityReserve = &s.parityReserve
+	vol.reservation = Reservation{Bytes: s.cfg.Reserved}
 	if s.cfg.Reserve != nil {
-		v.reservation = s.cfg.Reserve(v.name, v.storageType)
+		vol.reservation = s.cfg.Reserve(vol.name, vol.storageType)
 	}
-	return v
+	return vol
 }
 
 // volumes returns all volumes since startup, including removed ones.
@@ -241,10 +256,10 @@ func (s *Store) volumes() []*volume { return *s.vols.Load() }
 // configuredVolumes returns the volumes that have not been removed, including failed ones. A failed
 // volume that is being added again hides its successor until that is loaded.
 func (s *Store) configuredVolumes() (list []*volume) {
-	for _, v := range s.volumes() {
-		hasSameName := func(old *volume) bool { return old.name == v.name }
-		if v.lifecycle.Load() != volumeRemoved && !slices.ContainsFunc(list, hasSameName) {
-			list = append(list, v)
+	for _, vol := range s.volumes() {
+		hasSameName := func(old *volume) bool { return old.name == vol.name }
+		if vol.lifecycle.Load() != volumeRemoved && !slices.ContainsFunc(list, hasSameName) {
+			list = append(list, vol)
 		}
 	}
 	return list
@@ -252,15 +267,16 @@ func (s *Store) configuredVolumes() (list []*volume) {
 
 // listHealthyVolumes returns the volumes that have neither failed nor been removed.
 func (s *Store) listHealthyVolumes() []*volume {
-	return slices.DeleteFunc(slices.Clone(s.volumes()), func(v *volume) bool { return v.failureCause() != nil })
+	hasFailed := func(vol *volume) bool { return vol.failureCause() != nil }
+	return slices.DeleteFunc(slices.Clone(s.volumes()), hasFailed)
 }
 
 // findHealthyVolumeOfReplica returns the volume that holds r, or nil if it has failed or was
 // removed.
 func (s *Store) findHealthyVolumeOfReplica(r Replica) *volume {
-	for _, v := range s.volumes() {
-		if v.storage == r.Storage && v.failureCause() == nil {
-			return v
+	for _, vol := range s.volumes() {
+		if vol.storage == r.Storage && vol.failureCause() == nil {
+			return vol
 		}
 	}
 	return nil
@@ -273,8 +289,8 @@ func (s *Store) UUID() string { return s.uuid }
 func (s *Store) Volumes() []VolumeState {
 	vols := s.configuredVolumes()
 	list := make([]VolumeState, len(vols))
-	for i, v := range vols {
-		list[i] = v.state()
+	for i, vol := range vols {
+		list[i] = vol.state()
 	}
 	return list
 }
@@ -287,9 +303,9 @@ func (s *Store) CheckUsable() error { return s.checkFailedVolumes(false) }
 func (s *Store) checkFailedVolumes(countStalled bool) error {
 	var errs []error
 	vols := s.configuredVolumes()
-	for _, v := range vols {
-		if err := v.failureCause(); err != nil && (countStalled || !v.hasStalled()) {
-			errs = append(errs, fmt.Errorf("%s: %w", v.name, err))
+	for _, vol := range vols {
+		if err := vol.failureCause(); err != nil && (countStalled || !vol.hasStalled()) {
+			errs = append(errs, fmt.Errorf("%s: %w", vol.name, err))
 		}
 	}
 	return CheckFailedVolumes(errs, len(vols), s.cfg.FailedVolumesTolerated)
@@ -304,68 +320,75 @@ func CheckFailedVolumes(failed []error, numVolumes, tolerated int) error {
 	if len(failed) == 0 || len(failed) <= tolerated {
 		return nil
 	}
-	return fmt.Errorf("blockstore: %d of %d volumes failed: %w", len(failed), numVolumes, errors.Join(failed...))
+	return fmt.Errorf("blockstore: %d of %d volumes failed: %w",
+		len(failed), numVolumes, errors.Join(failed...))
 }
 
 // failVolume marks a volume as failed and removes its replicas from the replica map. The volume
 // stays failed even if its disk recovers, until it is added again or the store is reopened.
-func (s *Store) failVolume(v *volume, err error) {
-	v.mu.Lock()
-	if v.err != nil {
-		v.mu.Unlock()
+func (s *Store) failVolume(vol *volume, err error) {
+	vol.mu.Lock()
+	if vol.err != nil {
+		vol.mu.Unlock()
 		return
 	}
-	v.err = err
-	v.mu.Unlock()
-	s.dropVolumeReplicas(v, err)
-	if !v.hasStalled() { // a stalled volume stays locked until its operations have returned
-		v.closeFilesOfFailedVolume()
+	vol.err = err
+	vol.mu.Unlock()
+
+	s.dropVolumeReplicas(vol, err)
+	if !vol.hasStalled() { // a stalled volume stays locked until its operations have returned
+		vol.closeFilesOfFailedVolume()
 	}
+
 	if s.cfg.OnVolumeFailed != nil {
-		st := v.state()
-		s.notifier.enqueueCallback(func() { s.cfg.OnVolumeFailed(st) })
+		state := vol.state()
+		s.notifier.enqueueCallback(func() { s.cfg.OnVolumeFailed(state) })
 	}
 }
 
 // dropVolumeReplicas removes a volume's replicas from the replica map and stops their writers.
-func (s *Store) dropVolumeReplicas(v *volume, err error) {
-	if d := v.deferred.Load(); d != nil {
+func (s *Store) dropVolumeReplicas(vol *volume, err error) {
+	if d := vol.deferred.Load(); d != nil {
 		for id := range d.replicas {
-			v.addDroppedBlock(id)
+			vol.addDroppedBlock(id)
 		}
 	}
-	v.deferred.Store(nil)
+	vol.deferred.Store(nil)
+
 	var files []cachedFiles
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
-		for id, e := range sh.final {
-			if e.vol == v.index {
-				v.addDroppedBlock(id)
+		for id, entry := range sh.final {
+			if entry.vol == vol.index {
+				vol.addDroppedBlock(id)
 				files = append(files, s.removeFinalizedReplicaLocked(sh, id)...)
 			}
 		}
 		for id, r := range sh.active {
-			if r.vol != v {
+			if r.vol != vol {
 				continue
 			}
-			v.addDroppedBlock(id)
+			vol.addDroppedBlock(id)
 			r.mu.Lock()
-			r.markBrokenLocked(&dfs.Error{Kind: dfs.Other, Op: "volume failed", Path: v.name, Err: err})
+			r.markBrokenLocked(&dfs.Error{Kind: dfs.Other, Op: "volume failed", Path: vol.name, Err: err})
 			r.deactivateLocked(sh)
 			r.mu.Unlock()
 		}
 		sh.mu.Unlock()
 	}
+
 	// Block reports now omit these replicas, so the NameNode re-replicates them.
-	v.replicas.Store(0)
+	vol.replicas.Store(0)
 	closeCachedFiles(files)
 }
 
 // reportCorruptReplica passes a corrupt replica to OnCorrupt.
-func (s *Store) reportCorruptReplica(v *volume, b dfs.Block, err error) {
+func (s *Store) reportCorruptReplica(vol *volume, b dfs.Block, err error) {
 	if s.cfg.OnCorrupt != nil {
-		s.notifier.enqueueCallback(func() { s.cfg.OnCorrupt(CorruptReplica{Block: b, Storage: v.storage, Err: err}) })
+		s.notifier.enqueueCallback(func() {
+			s.cfg.OnCorrupt(CorruptReplica{Block: b, Storage: vol.storage, Err: err})
+		})
 	}
 }
 
@@ -373,37 +396,41 @@ func (s *Store) reportCorruptReplica(v *volume, b dfs.Block, err error) {
 // temporary replicas. A replica under recovery has the state it had before recovery.
 func (s *Store) Replicas(storageID string) []Replica {
 	vols := s.configuredVolumes()
-	i := slices.IndexFunc(vols, func(v *volume) bool { return v.storage == storageID && storageID != "" })
+	i := slices.IndexFunc(vols, func(vol *volume) bool { return vol.storage == storageID && storageID != "" })
 	if i < 0 {
 		return nil
 	}
-	v := vols[i]
-	list := make([]Replica, 0, max(0, v.replicas.Load()))
+	vol := vols[i]
+
+	list := make([]Replica, 0, max(0, vol.replicas.Load()))
 	deferred := map[dfs.BlockID]Replica{}
-	if d := v.deferred.Load(); d != nil {
+	if d := vol.deferred.Load(); d != nil {
 		maps.Copy(deferred, d.replicas)
 	}
+
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.RLock()
-		for id, e := range sh.final {
-			if e.vol == v.index {
-				list = append(list, e.info(s, id))
+		for id, entry := range sh.final {
+			if entry.vol == vol.index {
+				list = append(list, entry.info(s, id))
 			}
 		}
 		for _, r := range sh.active {
-			if r.vol == v {
-				if x, ok := r.blockReportEntry(); ok {
-					list = append(list, x)
+			if r.vol == vol {
+				if info, ok := r.blockReportEntry(); ok {
+					list = append(list, info)
 				}
 			}
 		}
 		sh.mu.RUnlock()
 	}
+
 	for _, r := range list {
 		delete(deferred, r.Block.ID) // it has been loaded meanwhile
 	}
 	list = slices.AppendSeq(list, maps.Values(deferred))
+
 	slices.SortFunc(list, func(a, b Replica) int {
 		if a.Block.ID < b.Block.ID {
 			return -1
@@ -417,20 +444,22 @@ func (s *Store) Replicas(storageID string) []Replica {
 func (r *replica) blockReportEntry() (Replica, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	x := r.infoLocked()
-	x.Block.GenStamp = cmp.Or(r.durableGenStamp, x.Block.GenStamp)
-	x.State = r.state
-	if x.State == dfs.ReplicaTemporary {
-		return x, false
+
+	info := r.infoLocked()
+	info.Block.GenStamp = cmp.Or(r.durableGenStamp, info.Block.GenStamp)
+	info.State = r.state
+	if info.State == dfs.ReplicaTemporary {
+		return info, false
 	}
 	if r.broken != nil {
-		x.State = dfs.ReplicaRWR // it cannot be read, but the NameNode must recover or delete it
+		info.State = dfs.ReplicaRWR // it cannot be read, but the NameNode must recover or delete it
 	}
-	return x, !r.removed
+	return info, !r.removed
 }
 
-// ReserveSpaceForParity keeps space for one block of length bytes free on each volume, replacing any
-// earlier such reserve. The space is not reported as free, and needs CreateOptions.MayUseReserve.
+// ReserveSpaceForParity keeps space for one block of length bytes free on each volume, replacing
+// any earlier such reserve. The space is not reported as free, and using it requires
+// CreateOptions.MayUseReserve.
 //
 // A deleted block of a parity group is freed only after a new parity block has been written, which
 // must be possible on a full cluster. ZFS keeps its slop space for the same reason.
@@ -442,67 +471,70 @@ func (s *Store) ReserveSpaceForParity(length int64) {
 // next in round-robin order. Volumes with less than half the free space of the emptiest are
 // skipped, so that a new disk fills faster. Space reserved for other writers counts as used.
 // A volume that seems to be stalling is the last resort.
-func (s *Store) chooseVolume(o CreateOptions) (*volume, error) {
-	isSuspect := func(v *volume) bool { return v.stalls.IsSuspect() && v.failureCause() == nil }
+func (s *Store) chooseVolume(opts CreateOptions) (*volume, error) {
+	isSuspect := func(vol *volume) bool { return vol.stalls.IsSuspect() && vol.failureCause() == nil }
 	vols := s.volumes()
 	if slices.ContainsFunc(vols, isSuspect) {
-		if v, err := s.chooseVolumeAmong(slices.DeleteFunc(slices.Clone(vols), isSuspect), o); err == nil {
-			return v, nil
+		if vol, err := s.chooseVolumeAmong(slices.DeleteFunc(slices.Clone(vols), isSuspect), opts); err == nil {
+			return vol, nil
 		}
 	}
-	return s.chooseVolumeAmong(vols, o)
+	return s.chooseVolumeAmong(vols, opts)
 }
 
-func (s *Store) chooseVolumeAmong(vols []*volume, o CreateOptions) (*volume, error) {
+func (s *Store) chooseVolumeAmong(vols []*volume, opts CreateOptions) (*volume, error) {
 	type candidate struct {
-		v         *volume
+		vol       *volume
 		available int64
 	}
-	var list []candidate
-	var most, best int64
+
+	var candidates []candidate
+	var maxAvailable, maxOnAnyVolume int64
 	var errs []error
-	need := dataAndMetaFileSize(max(0, o.Expected))
+	need := dataAndMetaFileSize(max(0, opts.Expected))
 
 	// Begin with the requested volume. Another one may stall, and the writer watches only this one.
-	first := max(0, slices.IndexFunc(vols, func(v *volume) bool { return v.storage == o.Storage }))
+	first := max(0, slices.IndexFunc(vols, func(vol *volume) bool { return vol.storage == opts.Storage }))
 	for i := range vols {
-		v := vols[(first+i)%len(vols)]
-		isWrongType := o.Type != 0 && v.storageType != o.Type
-		if v.failureCause() != nil || v.lifecycle.Load() == volumeLoading || isWrongType {
+		vol := vols[(first+i)%len(vols)]
+		isWrongType := opts.Type != 0 && vol.storageType != opts.Type
+		if vol.failureCause() != nil || vol.lifecycle.Load() == volumeLoading || isWrongType {
 			continue
 		}
 
-		available, err := v.availableSpace(o.MayUseReserve)
+		available, err := vol.availableSpace(opts.MayUseReserve)
 		if err != nil {
-			errs = append(errs, s.handleIOError(v, "query free space", err)) // record the error and try the next volume
+			// Record the error and try the next volume.
+			errs = append(errs, s.handleIOError(vol, "query free space", err))
 			continue
 		}
-		if v.deferred.Load() != nil {
+		if vol.deferred.Load() != nil {
 			continue
 		}
 
-		best = max(best, available)
+		maxOnAnyVolume = max(maxOnAnyVolume, available)
 		if available < need {
 			continue
 		}
-		if v.storage == o.Storage {
-			return v, nil
+		if vol.storage == opts.Storage {
+			return vol, nil
 		}
-		list = append(list, candidate{v, available})
-		most = max(most, available)
+		candidates = append(candidates, candidate{vol, available})
+		maxAvailable = max(maxAvailable, available)
 	}
 
-	if err := errors.Join(errs...); err != nil && len(list) == 0 {
+	if err := errors.Join(errs...); err != nil && len(candidates) == 0 {
 		return nil, err
 	}
-	if len(list) == 0 {
-		return nil, dfs.Errorf(dfs.NoSpace, "Out of space: the block needs %d bytes, but the volumes have only %d free", need, best)
+	if len(candidates) == 0 {
+		return nil, dfs.Errorf(dfs.NoSpace,
+			"Out of space: the block needs %d bytes, but the volumes have only %d free", need, maxOnAnyVolume)
 	}
 
 	// Rotate among all volumes with ample space instead of always taking the emptiest, so that
 	// concurrent writes spread over the disks.
-	list = slices.DeleteFunc(list, func(c candidate) bool { return c.available < most/2 })
-	return list[s.nextVolume.Add(1)%uint64(len(list))].v, nil
+	candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return c.available < maxAvailable/2 })
+	return candidates[s.nextVolume.Add(1)%uint64(len(candidates))].vol, nil
 }
 
 func isVolumeLockedError(err error) bool { return errors.Is(err, vfs.ErrLocked) }

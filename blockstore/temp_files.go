@@ -21,6 +21,7 @@ type tempFiles struct {
 func (t *tempFiles) use(name string, write, cleanup func() error) error {
 	t.inUse.RLock()
 	defer t.inUse.RUnlock()
+
 	err := write()
 	if err != nil {
 		t.mu.Lock()
@@ -46,9 +47,11 @@ func (t *tempFiles) removeLeftovers() (errs error) {
 		return nil
 	}
 	defer t.inUse.Unlock()
+
 	t.mu.Lock()
 	cleanups := maps.Clone(t.cleanups)
 	t.mu.Unlock()
+
 	for _, name := range slices.Sorted(maps.Keys(cleanups)) {
 		if err := cleanups[name](); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = errors.Join(errs, err)

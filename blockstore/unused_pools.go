@@ -9,57 +9,64 @@ import (
 	"redoubt/dfs"
 )
 
-// ListUnusedPools returns the IDs of the block pools on the healthy volumes, other than the one that
-// the store serves. Such a pool remains when the NameNode is formatted again with the same cluster
-// ID. Its blocks take space, and are served again if its NameNode returns.
+// ListUnusedPools returns the IDs of the block pools on the healthy volumes, other than the one
+// that the store serves. Such a pool remains when the NameNode is formatted again with the same
+// cluster ID. Its blocks take space, and are served again if its NameNode returns.
 func (s *Store) ListUnusedPools() ([]string, error) {
 	var pools []string
 	var errs []error
-	for _, v := range s.configuredVolumes() {
-		if v.failureCause() == nil {
-			found, err := v.listBlockPools()
+	for _, vol := range s.configuredVolumes() {
+		if vol.failureCause() == nil {
+			found, err := vol.listBlockPools()
 			pools, errs = append(pools, found...), append(errs, err)
 		}
 	}
+
 	slices.Sort(pools)
 	isServed := func(pool string) bool { return pool == s.cfg.Cluster.PoolID }
 	return slices.DeleteFunc(slices.Compact(pools), isServed), errors.Join(errs...)
 }
 
-// DeleteUnusedPool removes a block pool from the healthy volumes. It refuses to remove the pool that
-// the store serves and, unless force is set, a pool that has blocks. An unknown pool is no error.
+// DeleteUnusedPool removes a block pool from the healthy volumes. It refuses to remove the pool
+// that the store serves and, unless force is set, a pool that has blocks. An unknown pool is not an
+// error.
 func (s *Store) DeleteUnusedPool(pool string, force bool) error {
 	if pool == s.cfg.Cluster.PoolID {
-		return dfs.Errorf(dfs.Other, "The block pool %s is still running. It belongs to this DataNode's cluster.", pool)
+		return dfs.Errorf(dfs.Other,
+			"The block pool %s is still running. It belongs to this DataNode's cluster.", pool)
 	}
+
 	s.reconfigMu.Lock()
 	defer s.reconfigMu.Unlock()
+
 	var holders []*volume
 	blocks := 0
-	for _, v := range s.configuredVolumes() {
-		if v.failureCause() != nil {
+	for _, vol := range s.configuredVolumes() {
+		if vol.failureCause() != nil {
 			continue
 		}
-		pools, err := v.listBlockPools()
+		pools, err := vol.listBlockPools()
 		if err == nil && slices.Contains(pools, pool) {
-			holders = append(holders, v)
-			err = countBlocks(v.fs, blockPoolDir(v.dir, pool), &blocks)
+			holders = append(holders, vol)
+			err = countBlocks(vol.fs, blockPoolDir(vol.dir, pool), &blocks)
 		}
 		if err != nil {
-			return fmt.Errorf("blockstore: %s: %w", v.name, err)
+			return fmt.Errorf("blockstore: %s: %w", vol.name, err)
 		}
 	}
 	if blocks > 0 && !force {
-		return dfs.Errorf(dfs.Other, "The block pool %s has %d blocks. To destroy them, add the argument force.", pool, blocks)
+		return dfs.Errorf(dfs.Other,
+			"The block pool %s has %d blocks. To destroy them, add the argument force.", pool, blocks)
 	}
-	for _, v := range holders {
-		dir := path.Join(v.dir, "current", pool)
-		err := v.emptyDir(dir)
+
+	for _, vol := range holders {
+		dir := path.Join(vol.dir, "current", pool)
+		err := vol.emptyDir(dir)
 		if err == nil {
-			err = v.removeDurably(dir)
+			err = vol.removeDurably(dir)
 		}
 		if err != nil {
-			return fmt.Errorf("blockstore: %s: %w", v.name, err)
+			return fmt.Errorf("blockstore: %s: %w", vol.name, err)
 		}
 	}
 	return nil

@@ -42,22 +42,27 @@ func (s *Store) findUpgradeTrashLocked(r *replica) *upgradeTrash {
 // moveToUpgradeTrashLocked keeps a replica's data if a rollback may need it. After an error,
 // isIntact reports whether the replica is still usable where it was.
 func (s *Store) moveToUpgradeTrashLocked(r *replica) (isIntact bool, err error) {
-	t := s.findUpgradeTrashLocked(r)
-	if t == nil {
+	trash := s.findUpgradeTrashLocked(r)
+	if trash == nil {
 		return false, nil
 	}
+
+	// Sync the data file first, because its bytes may be durable only in the write-ahead log.
 	r.closeFilesLocked()
 	data, err := r.vol.fs.OpenWrite(r.dataPath())
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist), err
 	}
-	if err := errors.Join(data.Sync(), data.Close()); err != nil { // only the write-ahead log may have its bytes
+	if err := errors.Join(data.Sync(), data.Close()); err != nil {
 		return false, err
 	}
-	err = r.vol.moveReplicaFiles(r.dataPath(), r.metaPath(), path.Join(r.vol.pool, upgradeTrashDir, fmt.Sprint(uint64(t.upgrade))))
+
+	dir := path.Join(r.vol.pool, upgradeTrashDir, fmt.Sprint(uint64(trash.upgrade)))
+	err = r.vol.moveReplicaFiles(r.dataPath(), r.metaPath(), dir)
 	if err == nil {
 		return false, nil
 	}
+
 	_, statErr := r.vol.fs.Stat(r.dataPath())
 	return !errors.Is(errors.Join(err, statErr), fs.ErrNotExist), err
 }
@@ -74,6 +79,7 @@ func (v *volume) moveReplicaFiles(dataFile, metaFile, dir string) error {
 			return err
 		})
 	}
+
 	if err == nil {
 		err = v.fs.Rename(dataFile, path.Join(dir, path.Base(dataFile)))
 	}
@@ -87,61 +93,72 @@ func (v *volume) moveReplicaFiles(dataFile, metaFile, dir string) error {
 // deletes those of the other upgrades up to finalized. It returns the restored replicas, which the
 // NameNode must be told of. After an error, it can be called again.
 func (s *Store) EmptyUpgradeTrash(finalized, rolledBack dfs.TxID) (restored []Replica, err error) {
-	for _, v := range s.volumes() {
-		if v.failureCause() != nil {
+	for _, vol := range s.volumes() {
+		if vol.failureCause() != nil {
 			continue
 		}
-		root := path.Join(v.pool, upgradeTrashDir)
-		entries, listErr := v.fs.ReadDir(root)
+
+		root := path.Join(vol.pool, upgradeTrashDir)
+		entries, listErr := vol.fs.ReadDir(root)
 		if !errors.Is(listErr, fs.ErrNotExist) {
 			err = errors.Join(err, listErr)
 		}
+
 		for _, e := range entries {
 			upgrade, parseErr := strconv.ParseUint(e.Name, 10, 64)
 			if parseErr == nil && dfs.TxID(upgrade) <= max(finalized, rolledBack) {
-				err = errors.Join(err, s.emptyTrashDir(v, path.Join(root, e.Name), dfs.TxID(upgrade) <= rolledBack, &restored))
+				restore := dfs.TxID(upgrade) <= rolledBack
+				err = errors.Join(err, s.emptyTrashDir(vol, path.Join(root, e.Name), restore, &restored))
 			}
 		}
 	}
 	return restored, err
 }
 
-func (s *Store) emptyTrashDir(v *volume, dir string, restore bool, restored *[]Replica) error {
-	entries, err := v.fs.ReadDir(dir)
+func (s *Store) emptyTrashDir(vol *volume, dir string, restore bool, restored *[]Replica) error {
+	entries, err := vol.fs.ReadDir(dir)
 	if err == nil && restore {
-		err = s.restoreTrashedReplicas(v, dir, entries, restored)
+		err = s.restoreTrashedReplicas(vol, dir, entries, restored)
 	}
 	if err != nil {
 		return err
 	}
+
 	for _, e := range entries {
-		if err := v.fs.Remove(path.Join(dir, e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vol.fs.Remove(path.Join(dir, e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	return v.fs.Remove(dir)
+	return vol.fs.Remove(dir)
 }
 
-func (s *Store) restoreTrashedReplicas(v *volume, dir string, entries []vfs.Entry, restored *[]Replica) error {
+func (s *Store) restoreTrashedReplicas(
+	vol *volume, dir string, entries []vfs.Entry, restored *[]Replica,
+) error {
 	s.reconfigMu.Lock()
 	defer s.reconfigMu.Unlock()
-	if s.closed.Load() || !v.lifecycle.CompareAndSwap(volumeInService, volumeLoading) { // so that it takes no new replicas
-		return fmt.Errorf("blockstore: %s is not in service", v.name)
+
+	// A volume that is loading takes no new replicas.
+	if s.closed.Load() || !vol.lifecycle.CompareAndSwap(volumeInService, volumeLoading) {
+		return fmt.Errorf("blockstore: %s is not in service", vol.name)
 	}
-	defer v.lifecycle.Store(volumeInService)
+	defer vol.lifecycle.Store(volumeInService)
+
 	blocks := map[dfs.BlockID]*blockFiles{}
 	for _, e := range entries {
 		indexFileByBlockID(blocks, e, inFinalized)
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(blocks)) {
 		if _, exists := s.findReplica(id); exists {
 			continue
 		}
-		f, err := v.moveFromUpgradeTrash(dir, blocks[id])
+
+		files, err := vol.moveFromUpgradeTrash(dir, blocks[id])
 		if err != nil {
 			return err
 		}
-		if err := s.recoverReplicaFromFiles(v, f); err != nil {
+		if err := s.recoverReplicaFromFiles(vol, files); err != nil {
 			return err
 		}
 		if r, ok := s.findReplica(id); ok {
@@ -153,18 +170,23 @@ func (s *Store) restoreTrashedReplicas(v *volume, dir string, entries []vfs.Entr
 
 // moveFromUpgradeTrash durably moves a block's files from dir to finalized/, and returns the files
 // that the block then has.
-func (v *volume) moveFromUpgradeTrash(dir string, f *blockFiles) (*blockFiles, error) {
-	if err := v.finishDeletions(f.id); err != nil {
+func (v *volume) moveFromUpgradeTrash(dir string, files *blockFiles) (*blockFiles, error) {
+	if err := v.finishDeletions(files.id); err != nil {
 		return nil, err
 	}
-	to := v.replicaDirPath(f.id, inFinalized)
-	newest := f.indexOfNewestMetaFile()
-	if newest < 0 || f.data[inFinalized] < 0 { // an earlier call may have moved them and then failed
+
+	to := v.replicaDirPath(files.id, inFinalized)
+	newest := files.indexOfNewestMetaFile()
+	if newest < 0 || files.data[inFinalized] < 0 {
+		// An earlier call may have moved the files and then failed.
 		if err := v.syncExistingDirs(map[string]bool{to: true}); err != nil {
 			return nil, err
 		}
-		return v.findBlockFiles(f.id)
+		return v.findBlockFiles(files.id)
 	}
-	f.metas = f.metas[newest : newest+1]
-	return f, v.moveReplicaFiles(path.Join(dir, f.id.String()), path.Join(dir, metaFileName(f.id, f.metas[0].genStamp)), to)
+
+	files.metas = files.metas[newest : newest+1]
+	dataPath := path.Join(dir, files.id.String())
+	metaPath := path.Join(dir, metaFileName(files.id, files.metas[0].genStamp))
+	return files, v.moveReplicaFiles(dataPath, metaPath, to)
 }

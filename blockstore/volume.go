@@ -60,7 +60,8 @@ type volume struct {
 	fanOut            int
 	finalizedDirs     []finalizedDir
 
-	// lastCreateFailed keeps WriteReplica from logging replicas for which replay would find no room.
+	// lastCreateFailed keeps WriteReplica from logging replicas for which replay would find no
+	// free space.
 	lastCreateFailed atomic.Bool
 
 	hasClientActivity atomic.Bool // see Scrubber.TakeClientActivity
@@ -125,12 +126,14 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 			return "", err
 		}
 	}
+
 	// Ignore the warning about insecure parent directories; the DataNode logs it.
 	root, err := v.fs.OpenRoot(v.dir)
 	if err != nil {
 		return "", err
 	}
 	v.fs = root.FS
+
 	// Lock the directory, so that no other process can use the volume.
 	lock, err := vfs.LockRoot(root, path.Join(v.dir, lockFile))
 	if err != nil {
@@ -139,6 +142,7 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	v.mu.Lock()
 	v.lock = lock
 	v.mu.Unlock()
+
 	v.pool = blockPoolDir(v.dir, cluster.PoolID)
 	v.tmp = path.Join(v.dir, "current", cluster.PoolID, "tmp")
 	if v.hasPoolBlocks, err = v.hasBlocksOfPool(cluster.PoolID); err != nil {
@@ -146,7 +150,7 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	}
 
 	name := path.Join(v.dir, "current", versionFile)
-	p, err := readPropertiesFile(v.fs, name)
+	version, err := readPropertiesFile(v.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if v.hasPoolBlocks {
 			return "", v.openBlockPool(cluster)
@@ -160,21 +164,26 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if err := v.checkFeatureLevel(p); err != nil {
+
+	if err := v.checkFeatureLevel(version); err != nil {
 		return "", err
 	}
-	if err := vfs.RemoveStaleTempFiles(v.fs, path.Join(v.dir, "current"), versionFile, watermarkFile, adoptedVersionFile); err != nil {
+	currentDir := path.Join(v.dir, "current")
+	err = vfs.RemoveStaleTempFiles(v.fs, currentDir, versionFile, watermarkFile, adoptedVersionFile)
+	if err != nil {
 		return "", err
 	}
-	if err := p.requireKeys(name, "clusterID", "datanodeUuid", "storageID"); err != nil {
+
+	if err := version.requireKeys(name, "clusterID", "datanodeUuid", "storageID"); err != nil {
 		return "", err
 	}
-	if id := p["clusterID"]; id != cluster.ClusterID {
+	if id := version["clusterID"]; id != cluster.ClusterID {
 		return "", v.clusterMismatchError(id, cluster.ClusterID)
 	}
-	v.storage = p["storageID"]
-	v.hasFeatureLevel = p[featureLevelProperty] != ""
-	return p["datanodeUuid"], v.openBlockPool(cluster)
+
+	v.storage = version["storageID"]
+	v.hasFeatureLevel = version[featureLevelProperty] != ""
+	return version["datanodeUuid"], v.openBlockPool(cluster)
 }
 
 // unlock closes and unlocks the volume's directory, if it is locked.
@@ -197,6 +206,7 @@ func (v *volume) closeFilesOfFailedVolume() {
 	v.mu.Lock()
 	v.filesClosed = done
 	v.mu.Unlock()
+
 	go func() {
 		defer close(done)
 		_ = v.wal.close() // it only closes files, which stay for the next startup
@@ -242,7 +252,8 @@ func (v *volume) checkCanFormat() error {
 			return err
 		}
 		if hasBlocks {
-			return volumeIdentityErrorf("%s holds blocks of pool %s, which is not the NameNode's, and has no %s; "+
+			return volumeIdentityErrorf("%s holds blocks of pool %s, which is not the NameNode's, "+
+				"and has no %s; "+
 				"start the NameNode that they belong to, or take the volume out of dfs.datanode.data.dir",
 				v.name, pool, versionFile)
 		}
@@ -267,6 +278,7 @@ func (v *volume) listBlockPools() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var pools []string
 	for _, e := range entries {
 		if e.Dir && strings.HasPrefix(e.Name, "BP-") {
@@ -279,7 +291,7 @@ func (v *volume) listBlockPools() ([]string, error) {
 // openBlockPool reads the block pool's layout, or sets v.lacksPoolVersion.
 func (v *volume) openBlockPool(cluster dfs.ClusterInfo) error {
 	name := path.Join(v.pool, versionFile)
-	p, err := readPropertiesFile(v.fs, name)
+	version, err := readPropertiesFile(v.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		v.lacksPoolVersion = true
 		if v.hasPoolBlocks {
@@ -291,17 +303,19 @@ func (v *volume) openBlockPool(cluster dfs.ClusterInfo) error {
 		return err
 	}
 
-	if err := p.requireKeys(name, "blockpoolID", "namespaceID"); err != nil {
+	if err := version.requireKeys(name, "blockpoolID", "namespaceID"); err != nil {
 		return err
 	}
-	if id := p["blockpoolID"]; id != cluster.PoolID {
-		return v.versionMismatchError(name, "%s holds block pool %s, the NameNode's is %s", v.name, id, cluster.PoolID)
+	if id := version["blockpoolID"]; id != cluster.PoolID {
+		return v.versionMismatchError(name, "%s holds block pool %s, the NameNode's is %s",
+			v.name, id, cluster.PoolID)
 	}
-	if id := strconv.FormatUint(uint64(cluster.NamespaceID), 10); p["namespaceID"] != id {
+	if id := strconv.FormatUint(uint64(cluster.NamespaceID), 10); version["namespaceID"] != id {
 		return v.versionMismatchError(name, "%s belongs to namespace %s, the NameNode has namespace %s",
-			v.name, p["namespaceID"], id)
+			v.name, version["namespaceID"], id)
 	}
-	if p["layoutVersion"] == wideLayoutVersion {
+
+	if version["layoutVersion"] == wideLayoutVersion {
 		v.setFanOut(wideFanOut)
 	}
 	return nil
@@ -318,6 +332,7 @@ func (v *volume) format(cluster dfs.ClusterInfo, uuid string) error {
 			return err
 		}
 	}
+
 	if v.lacksPoolVersion {
 		if err := v.createBlockPool(cluster); err != nil {
 			return err
@@ -330,9 +345,15 @@ func (v *volume) format(cluster dfs.ClusterInfo, uuid string) error {
 	if err := vfs.RemoveStaleTempFiles(v.fs, path.Join(v.dir, "current"), versionFile); err != nil {
 		return err
 	}
+
 	storage := "DS-" + newUUID()
-	volumeProps := javaProperties{"storageType": "DATA_NODE", "clusterID": cluster.ClusterID,
-		"cTime": "0", "datanodeUuid": uuid, "storageID": storage}
+	volumeProps := javaProperties{
+		"storageType":  "DATA_NODE",
+		"clusterID":    cluster.ClusterID,
+		"cTime":        "0",
+		"datanodeUuid": uuid,
+		"storageID":    storage,
+	}
 	if err := v.createVersionFile(path.Join(v.dir, "current"), volumeProps); err != nil {
 		return err
 	}
@@ -347,20 +368,24 @@ func (v *volume) createBlockPool(cluster dfs.ClusterInfo) error {
 	if err := vfs.RemoveStaleTempFiles(v.fs, v.pool, versionFile); err != nil {
 		return err
 	}
-	pool := javaProperties{"blockpoolID": cluster.PoolID,
-		"namespaceID": strconv.FormatUint(uint64(cluster.NamespaceID), 10), "cTime": strconv.FormatInt(cluster.CTime, 10)}
+
+	pool := javaProperties{
+		"blockpoolID": cluster.PoolID,
+		"namespaceID": strconv.FormatUint(uint64(cluster.NamespaceID), 10),
+		"cTime":       strconv.FormatInt(cluster.CTime, 10),
+	}
 	return v.createVersionFile(v.pool, pool)
 }
 
-// createVersionFile writes the VERSION file of dir, with p and the volume's layout version.
-func (v *volume) createVersionFile(dir string, p javaProperties) error {
-	p["layoutVersion"] = layoutVersion
+// createVersionFile writes the VERSION file of dir, with props and the volume's layout version.
+func (v *volume) createVersionFile(dir string, props javaProperties) error {
+	props["layoutVersion"] = layoutVersion
 	if v.fanOut == wideFanOut {
-		p["layoutVersion"] = wideLayoutVersion
+		props["layoutVersion"] = wideLayoutVersion
 	}
 
 	name := path.Join(dir, versionFile)
-	if err := v.writeProperties(name, p); err != nil {
+	if err := v.writeProperties(name, props); err != nil {
 		return err
 	}
 	if v.hasPoolBlocks && v.onVersionRecreated != nil {
@@ -376,20 +401,22 @@ func (v *volume) publish(name string, write func(io.Writer) error) error {
 		func() error { return vfs.RemoveStaleTempFiles(v.fs, path.Dir(name), path.Base(name)) })
 }
 
-func (v *volume) writeProperties(name string, p javaProperties) error {
+func (v *volume) writeProperties(name string, props javaProperties) error {
 	return v.publish(name, func(w io.Writer) error {
-		_, err := w.Write(p.encode())
+		_, err := w.Write(props.encode())
 		return err
 	})
 }
 
 // prepareDirectories creates the volume's directories and clears tmp/.
 func (v *volume) prepareDirectories() error {
-	for _, dir := range []string{v.pool + "/finalized", v.pool + "/rbw", path.Join(v.pool, QuarantineDir), v.tmp} {
+	dirs := []string{v.pool + "/finalized", v.pool + "/rbw", path.Join(v.pool, QuarantineDir), v.tmp}
+	for _, dir := range dirs {
 		if err := v.fs.MkdirAll(dir); err != nil {
 			return err
 		}
 	}
+
 	stopped := path.Base(v.stoppedFilePath())
 	if err := vfs.RemoveStaleTempFiles(v.fs, v.pool, scrubFile, stopped); err != nil {
 		return err
@@ -409,6 +436,7 @@ func (v *volume) emptyDir(dir string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		name := path.Join(dir, e.Name)
 		if e.Dir {
@@ -503,20 +531,20 @@ func (v *volume) checkPath() error {
 
 // availableSpace returns the number of bytes that can still be reserved for new replicas.
 func (v *volume) availableSpace(mayUseReserve bool) (int64, error) {
-	u, err := v.diskUsage()
+	usage, err := v.diskUsage()
 	if err != nil {
 		return 0, err
 	}
 	if !mayUseReserve {
-		u.Free -= v.reservedForParity(u)
+		usage.Free -= v.reservedForParity(usage)
 	}
-	return max(0, u.Free-v.reservation.reservedBytes(u.Capacity)-v.reservedForWrites.Load()), nil
+	return max(0, usage.Free-v.reservation.reservedBytes(usage.Capacity)-v.reservedForWrites.Load()), nil
 }
 
-// reservedForParity returns the volume's reserve for parity. It is at most a quarter of the disk, so
-// that one huge block cannot put the small volumes of a cluster out of use.
-func (v *volume) reservedForParity(u vfs.Usage) int64 {
-	return min(v.parityReserve.Load(), u.Capacity/4)
+// reservedForParity returns the volume's reserve for parity. It is at most a quarter of the disk,
+// so that one huge block cannot put the small volumes of a cluster out of use.
+func (v *volume) reservedForParity(usage vfs.Usage) int64 {
+	return min(v.parityReserve.Load(), usage.Capacity/4)
 }
 
 // hasSpaceLimit reports whether a setting or a reserve keeps the volume from filling its disk.
@@ -527,43 +555,52 @@ func (v *volume) hasSpaceLimit() bool {
 // diskUsage returns the capacity and free space of the volume's disk, capped by the volume's
 // configured capacity. In-process clusters set that cap because their volumes share one disk.
 //
-// It also checks the volume's path, because every heartbeat and every new replica asks for the usage.
+// It also checks the volume's path, because every heartbeat and every new replica asks for the
+// usage.
 func (v *volume) diskUsage() (vfs.Usage, error) {
 	if err := v.checkPath(); err != nil {
 		return vfs.Usage{}, err
 	}
-	u, err := v.fs.Usage(v.dir)
-	if err == nil && v.capacity > 0 && v.capacity < u.Capacity {
-		u.Capacity, u.Free = v.capacity, min(u.Free, max(0, v.capacity-v.used.Load()))
+
+	usage, err := v.fs.Usage(v.dir)
+	if err == nil && v.capacity > 0 && v.capacity < usage.Capacity {
+		usage.Capacity, usage.Free = v.capacity, min(usage.Free, max(0, v.capacity-v.used.Load()))
 	}
-	return u, err
+	return usage, err
 }
 
 // state returns the volume's state. If the disk usage cannot be read, Err holds that error. It does
 // not wait for a blocked disk.
 func (v *volume) state() VolumeState {
-	st := VolumeState{Dir: v.name, Storage: v.storage, Type: v.storageType, Err: v.failureCause(),
-		Replicas: int(v.replicas.Load())}
-	st.Err = cmp.Or(st.Err, v.stalls.Err()) // operations fail a moment before the volume does
-	var u vfs.Usage
-	if st.Err == nil {
-		u, st.Err = v.usage.Get(v.diskUsage)
+	state := VolumeState{
+		Dir:      v.name,
+		Storage:  v.storage,
+		Type:     v.storageType,
+		Err:      v.failureCause(),
+		Replicas: int(v.replicas.Load()),
 	}
-	if st.Err != nil {
-		st.Stalled = v.hasStalled()
-		return st
+	state.Err = cmp.Or(state.Err, v.stalls.Err()) // operations fail a moment before the volume does
+
+	var usage vfs.Usage
+	if state.Err == nil {
+		usage, state.Err = v.usage.Get(v.diskUsage)
 	}
-	st.Blocked = v.stalls.BlockedFor()
-	st.Used = v.used.Load()
-	st.Quarantined, _ = v.quarantine.countBytes()
-	st.Reserved = v.reservation.reservedBytes(u.Capacity)
-	st.Capacity = max(0, u.Capacity-st.Reserved)
-	st.Free = max(0, u.Free-st.Reserved-v.reservedForParity(u)-v.reservedForWrites.Load())
+	if state.Err != nil {
+		state.Stalled = v.hasStalled()
+		return state
+	}
+
+	state.Blocked = v.stalls.BlockedFor()
+	state.Used = v.used.Load()
+	state.Quarantined, _ = v.quarantine.countBytes()
+	state.Reserved = v.reservation.reservedBytes(usage.Capacity)
+	state.Capacity = max(0, usage.Capacity-state.Reserved)
+	state.Free = max(0, usage.Free-state.Reserved-v.reservedForParity(usage)-v.reservedForWrites.Load())
 	if v.deferred.Load() != nil {
-		st.Free = 0 // keeps the NameNode from placing replicas here
+		state.Free = 0 // keeps the NameNode from placing replicas here
 	}
-	st.NonDFS = max(0, u.Capacity-u.Free-st.Used)
-	return st
+	state.NonDFS = max(0, usage.Capacity-usage.Free-state.Used)
+	return state
 }
 
 func newUUID() string {

@@ -21,9 +21,10 @@ var errVolumeRemoved = errors.New("the volume was taken out of service")
 //
 // While the volume is being scanned, its replicas become readable but no new replicas are placed on
 // it.
-func (s *Store) AddVolume(c VolumeConfig) error {
+func (s *Store) AddVolume(config VolumeConfig) error {
 	s.reconfigMu.Lock()
 	defer s.reconfigMu.Unlock()
+
 	if s.closed.Load() {
 		return dfs.Errorf(dfs.Unavailable, "blockstore: closed")
 	}
@@ -31,34 +32,38 @@ func (s *Store) AddVolume(c VolumeConfig) error {
 	if len(all) >= maxVolumes {
 		return fmt.Errorf("blockstore: more than %d volumes were added since startup", maxVolumes)
 	}
-	if s.isBlocked(c.Label()) {
-		return fmt.Errorf("blockstore: %s: %w, and has not responded since", c.Label(), vfs.ErrStalled)
+	if s.isBlocked(config.Label()) {
+		return fmt.Errorf("blockstore: %s: %w, and has not responded since", config.Label(), vfs.ErrStalled)
 	}
-	old := s.findVolume(c.Label())
+
+	// Only a failed volume can be added again. It stays listed until its successor is loaded.
+	old := s.findVolume(config.Label())
 	if old != nil {
 		cause := old.checkHealth()
 		if cause == nil {
-			return dfs.Errorf(dfs.AlreadyExists, "%s is in service", c.Label())
+			return dfs.Errorf(dfs.AlreadyExists, "%s is in service", config.Label())
 		}
 		if err := s.closeVolume(old, cause, false); err != nil {
 			return err
 		}
 	}
-	v := s.newVolume(len(all), c)
-	v.lifecycle.Store(volumeLoading)
-	err := s.openAddedVolume(v)
+
+	vol := s.newVolume(len(all), config)
+	vol.lifecycle.Store(volumeLoading)
+	err := s.openAddedVolume(vol)
 	if err == nil {
-		longer := append(slices.Clone(all), v)
+		longer := append(slices.Clone(all), vol)
 		s.vols.Store(&longer)
-		err = s.loadVolume(v)
+		err = s.loadVolume(vol)
 	}
 	if err != nil {
-		err = v.addRemedy(err)
-		return errors.Join(err, s.removeVolume(v, errVolumeRemoved))
+		err = vol.addRemedy(err)
+		return errors.Join(err, s.removeVolume(vol, errVolumeRemoved))
 	}
-	s.restoreStoppedReplicas(v)
-	s.syncQuarantinedDuplicates(v)
-	v.lifecycle.Store(volumeInService)
+
+	s.restoreStoppedReplicas(vol)
+	s.syncQuarantinedDuplicates(vol)
+	vol.lifecycle.Store(volumeInService)
 	if old != nil {
 		old.markRemoved()
 	}
@@ -68,7 +73,7 @@ func (s *Store) AddVolume(c VolumeConfig) error {
 // findVolume returns the named volume, even if failed, or nil if it is unknown or removed.
 func (s *Store) findVolume(name string) *volume {
 	vols := s.configuredVolumes()
-	if i := slices.IndexFunc(vols, func(v *volume) bool { return v.name == name }); i >= 0 {
+	if i := slices.IndexFunc(vols, func(vol *volume) bool { return vol.name == name }); i >= 0 {
 		return vols[i]
 	}
 	return nil
@@ -77,21 +82,22 @@ func (s *Store) findVolume(name string) *volume {
 // IsVolumeHealthy reports whether the named volume is in service and currently writable. It does
 // not mark the volume as failed.
 func (s *Store) IsVolumeHealthy(name string) bool {
-	v := s.findVolume(name)
-	return v != nil && v.checkHealth() == nil
+	vol := s.findVolume(name)
+	return vol != nil && vol.checkHealth() == nil
 }
 
 // CheckVolume probes the named volume, and fails it if the probe ends in an I/O error, or if its
 // directory is no longer at its path. The repair then needs an unmount, which the volume's open
 // files would prevent.
 func (s *Store) CheckVolume(name string) {
-	v := s.findVolume(name)
-	if v == nil {
+	vol := s.findVolume(name)
+	if vol == nil {
 		return
 	}
-	err := v.checkHealth()
+
+	err := vol.checkHealth()
 	if errors.Is(err, syscall.EIO) || errors.Is(err, vfs.ErrPathChanged) || errors.Is(err, fs.ErrNotExist) {
-		s.failVolume(v, err)
+		s.failVolume(vol, err)
 	}
 }
 
@@ -105,26 +111,29 @@ func (v *volume) checkHealth() error {
 
 // openAddedVolume opens a volume that is added at run time. It checks the volume's identity, and
 // formats the volume if it is empty.
-func (s *Store) openAddedVolume(v *volume) error {
-	uuid, err := v.open(s.cfg.Cluster)
+func (s *Store) openAddedVolume(vol *volume) error {
+	uuid, err := vol.open(s.cfg.Cluster)
 	if err != nil {
 		return err
 	}
+
 	for _, other := range s.configuredVolumes() {
-		if v.isFormatted() && other.storage == v.storage && other.name != v.name {
-			return volumeIdentityErrorf("%s and %s have the same storage id %s: one is a copy of the other", other.name, v.name, v.storage)
+		if vol.isFormatted() && other.storage == vol.storage && other.name != vol.name {
+			return volumeIdentityErrorf("%s and %s have the same storage id %s: one is a copy of the other",
+				other.name, vol.name, vol.storage)
 		}
 	}
-	if v.isFormatted() && uuid != s.uuid {
-		return volumeIdentityErrorf("%s belongs to DataNode %s, this is %s", v.name, uuid, s.uuid)
+	if vol.isFormatted() && uuid != s.uuid {
+		return volumeIdentityErrorf("%s belongs to DataNode %s, this is %s", vol.name, uuid, s.uuid)
 	}
-	if err := v.format(s.cfg.Cluster, s.uuid); err != nil {
+
+	if err := vol.format(s.cfg.Cluster, s.uuid); err != nil {
 		return err
 	}
-	if err := v.prepareDirectories(); err != nil {
+	if err := vol.prepareDirectories(); err != nil {
 		return err
 	}
-	return v.checkHealth()
+	return vol.checkHealth()
 }
 
 // RemoveVolume takes a volume out of service and unlocks its directory. Its replicas
@@ -132,8 +141,9 @@ func (s *Store) openAddedVolume(v *volume) error {
 func (s *Store) RemoveVolume(name string) error {
 	s.reconfigMu.Lock()
 	defer s.reconfigMu.Unlock()
+
 	vols := s.configuredVolumes()
-	i := slices.IndexFunc(vols, func(v *volume) bool { return v.name == name })
+	i := slices.IndexFunc(vols, func(vol *volume) bool { return vol.name == name })
 	if i < 0 || s.closed.Load() {
 		return dfs.Errorf(dfs.NotFound, "%s is not in service", name)
 	}
@@ -147,8 +157,8 @@ func (s *Store) RemoveVolume(name string) error {
 const removalCheckpointTimeout = 30 * time.Second
 
 // removeVolume takes a healthy or failed volume out of service. The caller must hold s.reconfigMu.
-func (s *Store) removeVolume(v *volume, cause error) error {
-	return s.closeVolume(v, cause, true)
+func (s *Store) removeVolume(vol *volume, cause error) error {
+	return s.closeVolume(vol, cause, true)
 }
 
 // markRemoved ends the listing of a closed volume.
@@ -161,33 +171,36 @@ func (v *volume) markRemoved() {
 
 // closeVolume drops a volume's replicas and unlocks its directory. Unless unlist is set, the volume
 // remains listed as failed. The caller must hold s.reconfigMu.
-func (s *Store) closeVolume(v *volume, cause error, unlist bool) error {
+func (s *Store) closeVolume(vol *volume, cause error, unlist bool) error {
 	walClosed := make(chan struct{})
 	go func() {
 		defer close(walClosed)
-		_ = v.closeWAL() // after a failure, the log is replayed when the volume is added again
+		_ = vol.closeWAL() // after a failure, the log is replayed when the volume is added again
 	}()
+
 	stalled := false
 	select {
 	case <-walClosed:
 	case <-time.After(removalCheckpointTimeout):
 		stalled = true
 	}
+
 	if unlist {
-		v.markRemoved()
+		vol.markRemoved()
 	}
-	v.mu.Lock()
-	if v.err == nil {
-		v.err = cause
+	vol.mu.Lock()
+	if vol.err == nil {
+		vol.err = cause
 	}
-	v.mu.Unlock()
-	s.dropVolumeReplicas(v, cause)
+	vol.mu.Unlock()
+	s.dropVolumeReplicas(vol, cause)
+
 	if stalled { // the directory stays locked while the checkpoint can still change it
 		go func() {
 			<-walClosed
-			_ = v.unlock() // the caller has returned, and the lock ends with the process
+			_ = vol.unlock() // the caller has returned, and the lock ends with the process
 		}()
 		return nil
 	}
-	return v.unlock()
+	return vol.unlock()
 }

@@ -22,7 +22,7 @@ import (
 //	current/VERSION
 //	current/<pool>/current/VERSION
 //	current/<pool>/current/finalized/subdirN/subdirM/blk_<id>, blk_<id>_<stamp>.meta
-//	current/<pool>/current/rbw/       being written; blk_<id>.tail beside them, see partial_chunk_checksum.go
+//	current/<pool>/current/rbw/       being written; for blk_<id>.tail, see partial_chunk_checksum.go
 //	current/<pool>/current/aside/     quarantined files, see quarantine.go
 //	current/<pool>/current/corrupt/   a marker for each corrupt replica, see corrupt_marker.go
 //	current/<pool>/current/scrub      the cursor of the scrub, see scrub.go
@@ -119,7 +119,8 @@ func parseBlockFileName(name string) parsedBlockFileName {
 	if !ok {
 		return parsedBlockFileName{}
 	}
-	p := parsedBlockFileName{kind: dataFile}
+
+	parsed := parsedBlockFileName{kind: dataFile}
 	if ids, ok := strings.CutSuffix(rest, metaSuffix); ok {
 		i := strings.IndexByte(ids, '_')
 		if i < 0 {
@@ -130,17 +131,18 @@ func parseBlockFileName(name string) parsedBlockFileName {
 			return parsedBlockFileName{}
 		}
 		rest = ids[:i]
-		p.genStamp = dfs.GenStamp(genStamp)
-		p.kind = metaFile
+		parsed.genStamp = dfs.GenStamp(genStamp)
+		parsed.kind = metaFile
 	} else if ids, ok := strings.CutSuffix(rest, tailSuffix); ok {
-		rest, p.kind = ids, tailFile
+		rest, parsed.kind = ids, tailFile
 	}
+
 	id, err := strconv.ParseInt(rest, 10, 64)
 	if err != nil || rest[0] == '+' || strings.TrimPrefix(rest, "-")[0] == '0' {
 		return parsedBlockFileName{}
 	}
-	p.id = dfs.BlockID(id)
-	return p
+	parsed.id = dfs.BlockID(id)
+	return parsed
 }
 
 // javaProperties holds a VERSION file, which uses a subset of the Java properties format.
@@ -148,31 +150,32 @@ type javaProperties map[string]string
 
 // readPropertiesFile reads a VERSION file. It rejects unknown layout versions, because writing in
 // an old layout could corrupt data written by a newer release.
-func readPropertiesFile(f vfs.FS, name string) (javaProperties, error) {
-	b, err := vfs.ReadFile(f, name, 64<<10)
+func readPropertiesFile(fsys vfs.FS, name string) (javaProperties, error) {
+	contents, err := vfs.ReadFile(fsys, name, 64<<10)
 	if err != nil {
 		return nil, err
 	}
 
-	p := javaProperties{}
+	props := javaProperties{}
 	var corrupt error
-	for i, line := range strings.Split(string(b), "\n") {
+	for i, line := range strings.Split(string(contents), "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' || line[0] == '!' {
 			continue
 		}
 		key, value, ok := strings.Cut(line, "=")
 		if !ok || !isText(line) {
-			corrupt = cmp.Or[error](corrupt, &corruptFileError{name, fmt.Sprintf("line %d is not key=value", i+1)})
+			reason := fmt.Sprintf("line %d is not key=value", i+1)
+			corrupt = cmp.Or[error](corrupt, &corruptFileError{name, reason})
 			continue
 		}
-		p[strings.TrimSpace(key)] = strings.ReplaceAll(strings.TrimSpace(value), `\:`, ":")
+		props[strings.TrimSpace(key)] = strings.ReplaceAll(strings.TrimSpace(value), `\:`, ":")
 	}
 
-	layout := p["layoutVersion"]
+	layout := props["layoutVersion"]
 	isSupported := layout == layoutVersion || layout == wideLayoutVersion
 	_, numberErr := strconv.Atoi(layout)
-	mayBeTruncated := bytes.HasSuffix(b, []byte(layout)) // no line break follows the number
+	mayBeTruncated := bytes.HasSuffix(contents, []byte(layout)) // no line break follows the number
 	switch {
 	case !isSupported && numberErr == nil && !mayBeTruncated: // its other lines are not ours to judge
 		return nil, fmt.Errorf("%s: unsupported layout version %q (this program reads %s and %s); "+
@@ -182,7 +185,7 @@ func readPropertiesFile(f vfs.FS, name string) (javaProperties, error) {
 	case !isSupported:
 		return nil, &corruptFileError{name, "it has no valid layoutVersion"}
 	}
-	return p, nil
+	return props, nil
 }
 
 // isText reports whether line is UTF-8 without control characters other than tabs.

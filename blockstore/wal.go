@@ -100,9 +100,13 @@ type walSegmentState struct {
 	err      error                    // the first failed write or sync
 }
 
-func newWAL(s *Store, v *volume, disabled bool) *wal {
+func newWAL(s *Store, vol *volume, disabled bool) *wal {
 	return &wal{
-		s: s, v: v, active: &walSegment{}, spare: &walSegment{}, closed: disabled,
+		s:              s,
+		v:              vol,
+		active:         &walSegment{},
+		spare:          &walSegment{},
+		closed:         disabled,
 		checkpointSlot: make(chan struct{}, 1),
 		wake:           make(chan struct{}, 1),
 		stop:           make(chan struct{}),
@@ -147,8 +151,12 @@ func (r *replica) readWALRecordLocked(offset int64, buf *[]byte) (walRecord, err
 	metaOffset, sumsSize := r.sum.checksumRange(offset, r.written)
 	*buf = slices.Grow((*buf)[:0], int(dataSize+sumsSize))[:dataSize+sumsSize]
 	rec := walRecord{
-		id: r.id, genStamp: r.genStamp, sum: r.sum, offset: offset,
-		data: (*buf)[:dataSize], sums: (*buf)[dataSize:],
+		id:       r.id,
+		genStamp: r.genStamp,
+		sum:      r.sum,
+		offset:   offset,
+		data:     (*buf)[:dataSize],
+		sums:     (*buf)[dataSize:],
 	}
 
 	if err := vfs.ReadFull(r.data, rec.data, offset); err != nil {
@@ -186,6 +194,7 @@ func (l *wal) commit(r *replica, makeRecord func() (walRecord, error)) bool {
 		return false
 	}
 	defer l.users.Done()
+
 	rec, err := makeRecord()
 	if err != nil {
 		return false
@@ -232,24 +241,25 @@ func (l *wal) beginCommit() bool {
 // createFiles creates the empty segments and returns the size to which each may grow. Together they
 // take less than 1% of the volume.
 func (l *wal) createFiles() (segmentSize int64, err error) {
-	v := l.v
-	usage, err := v.diskUsage()
+	vol := l.v
+	usage, err := vol.diskUsage()
 	if err != nil {
 		return 0, err
 	}
-	if err := v.recordFeatureLevel(feature.WriteAheadLogs); err != nil {
+	if err := vol.recordFeatureLevel(feature.WriteAheadLogs); err != nil {
 		return 0, err
 	}
+
 	for _, seg := range []*walSegment{l.active, l.spare} {
 		if seg.file != nil {
 			continue // created by an earlier attempt
 		}
 		seg.salt = newWALSalt()
-		if seg.file, err = v.fs.Create(v.walPath(seg.salt)); err != nil {
+		if seg.file, err = vol.fs.Create(vol.walPath(seg.salt)); err != nil {
 			return 0, err
 		}
 	}
-	return max(1, min(l.s.walSegmentSize.Load(), usage.Capacity/256)), v.fs.SyncDir(v.pool)
+	return max(1, min(l.s.walSegmentSize.Load(), usage.Capacity/256)), vol.fs.SyncDir(vol.pool)
 }
 
 // addRecord adds a record to the next batch. It returns the batch's segment and sync, or nil if the
@@ -257,6 +267,7 @@ func (l *wal) createFiles() (segmentSize int64, err error) {
 func (l *wal) addRecord(r *replica, rec *walRecord) (*walSegment, *vfs.SharedSync) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	seg := l.active
 	end := seg.offset + int64(len(seg.batch)) + rec.encodedSize()
 	if seg.err != nil || end > l.segmentSize || len(seg.replicas) >= maxWALSegmentReplicas {
@@ -326,6 +337,7 @@ func (seg *walSegment) writeAndSync(batch []byte, offset, limit int64) error {
 		zeros = max(0, min(offset, maxWALPreallocation, limit-end))
 	}
 	seg.allocated = max(seg.allocated, end+zeros)
+
 	if _, err := seg.file.WriteAt(batch, offset); err != nil {
 		return err
 	}

@@ -71,6 +71,7 @@ func (l *wal) checkpointBlock(id dfs.BlockID) error {
 	if !l.holds(id) { // do not wait for a running checkpoint
 		return nil
 	}
+
 	l.checkpointSlot <- struct{}{}
 	defer func() { <-l.checkpointSlot }()
 	if !l.holds(id) {
@@ -86,6 +87,7 @@ func (l *wal) checkpoint(shrink bool) error {
 	if err := l.checkpointSpare(shrink); err != nil {
 		return err
 	}
+
 	l.mu.Lock()
 	l.active, l.spare = l.spare, l.active
 	l.mu.Unlock()
@@ -190,6 +192,7 @@ func (l *wal) redoSegment(seg *walSegment) error {
 
 // syncReplicas makes the files and names of the spare segment's replicas durable.
 func (l *wal) syncReplicas(seg *walSegment) error {
+	// Sort the replicas by state, because an unfinalized one must stay locked while it is synced.
 	var finalized, unfinalized []*replica
 	for _, id := range slices.Sorted(maps.Keys(seg.replicas)) {
 		r := seg.replicas[id]
@@ -248,20 +251,20 @@ func (l *wal) syncReplicas(seg *walSegment) error {
 
 // syncUnfinalizedReplicaLocked makes the logged bytes of a replica durable in its own files.
 func (l *wal) syncUnfinalizedReplicaLocked(r *replica) error {
-	v := l.v
+	vol := l.v
 	names := []string{r.dataPath(), r.metaPath()}
 	dirs := map[string]bool{}
 	if !r.dirSynced {
-		dirs[v.replicaDirPath(r.id, inRBW)] = true
+		dirs[vol.replicaDirPath(r.id, inRBW)] = true
 	}
 	r.mu.Lock()
 	if r.broken != nil { // an error may have interrupted the move to finalized/
-		names = append(names, v.dataPath(r.id, inFinalized), v.metaPath(r.id, r.genStamp, inFinalized))
-		dirs[v.replicaDirPath(r.id, inFinalized)] = true
+		names = append(names, vol.dataPath(r.id, inFinalized), vol.metaPath(r.id, r.genStamp, inFinalized))
+		dirs[vol.replicaDirPath(r.id, inFinalized)] = true
 	}
 	r.mu.Unlock()
 
-	if syncFailed, err := v.syncExistingFiles(names); err != nil {
+	if syncFailed, err := vol.syncExistingFiles(names); err != nil {
 		if syncFailed {
 			l.handleFailedSyncLocked(r, err)
 		}
@@ -321,6 +324,7 @@ func (v *volume) syncExistingFiles(names []string) (syncFailed bool, err error) 
 		defer f.Close()
 		files = append(files, f)
 	}
+
 	err = vfs.SyncFiles(files...)
 	return err != nil, err
 }
@@ -345,8 +349,10 @@ func (l *wal) close() error {
 	if closed {
 		return nil
 	}
+
 	close(l.stop)
 	l.users.Wait()
+
 	l.checkpointSlot <- struct{}{}
 	defer func() { <-l.checkpointSlot }()
 	var err error
@@ -354,6 +360,7 @@ func (l *wal) close() error {
 	if healthy && l.segmentSize > 0 {
 		err = l.checkpoint(false)
 	}
+
 	for _, seg := range []*walSegment{l.active, l.spare} {
 		if seg.file == nil {
 			continue

@@ -72,22 +72,23 @@ func (c chunkChecksummer) checksumRange(offset, end int64) (metaOffset, size int
 // appendTo appends the encoded record to b. earlier is the number of records in the segment's
 // earlier batches, all of which are durable before this record is written.
 func (rec *walRecord) appendTo(b []byte, salt walSalt, earlier int) []byte {
-	var h [walHeaderSize]byte
-	copy(h[:], salt[:])
-	h[12] = walVersion
+	var header [walHeaderSize]byte
+	copy(header[:], salt[:])
+	header[12] = walVersion
 	if rec.finalized {
-		h[13] = 1
+		header[13] = 1
 	}
-	h[14] = byte(rec.sum.kind)
-	binary.BigEndian.PutUint32(h[16:], uint32(rec.sum.chunk))
-	binary.BigEndian.PutUint32(h[20:], uint32(earlier))
-	binary.BigEndian.PutUint64(h[24:], uint64(rec.id))
-	binary.BigEndian.PutUint64(h[32:], uint64(rec.genStamp))
-	binary.BigEndian.PutUint64(h[40:], uint64(rec.offset))
-	binary.BigEndian.PutUint32(h[48:], uint32(len(rec.data)))
-	binary.BigEndian.PutUint32(h[52:], uint32(len(rec.sums)))
+	header[14] = byte(rec.sum.kind)
+	binary.BigEndian.PutUint32(header[16:], uint32(rec.sum.chunk))
+	binary.BigEndian.PutUint32(header[20:], uint32(earlier))
+	binary.BigEndian.PutUint64(header[24:], uint64(rec.id))
+	binary.BigEndian.PutUint64(header[32:], uint64(rec.genStamp))
+	binary.BigEndian.PutUint64(header[40:], uint64(rec.offset))
+	binary.BigEndian.PutUint32(header[48:], uint32(len(rec.data)))
+	binary.BigEndian.PutUint32(header[52:], uint32(len(rec.sums)))
+
 	start := len(b)
-	b = append(b, h[:]...)
+	b = append(b, header[:]...)
 	b = append(b, rec.data...)
 	b = append(b, rec.sums...)
 	binary.BigEndian.PutUint32(b[start+8:], computeWALRecordCRC(b[start:]))
@@ -105,11 +106,13 @@ func decodeWALRecord(b []byte) (rec walRecord, earlier int, ok bool) {
 	if len(b) < walHeaderSize || b[12] != walVersion {
 		return rec, 0, false
 	}
+
 	dataEnd := walHeaderSize + int64(binary.BigEndian.Uint32(b[48:]))
 	end := dataEnd + int64(binary.BigEndian.Uint32(b[52:]))
 	if end > int64(len(b)) || computeWALRecordCRC(b[:end]) != binary.BigEndian.Uint32(b[8:]) {
 		return rec, 0, false
 	}
+
 	sum, err := newChunkChecksummer(dfs.ChecksumType(b[14]), int(binary.BigEndian.Uint32(b[16:])))
 	if err != nil {
 		return rec, 0, false
@@ -134,19 +137,20 @@ type walContents struct {
 }
 
 // scanWALSegment finds the records in a segment by searching for its salt.
-func scanWALSegment(b []byte, salt walSalt) (c walContents) {
+func scanWALSegment(b []byte, salt walSalt) (contents walContents) {
 	for {
 		start := bytes.Index(b, salt[:])
 		if start < 0 {
-			return c
+			return contents
 		}
 		rec, earlier, ok := decodeWALRecord(b[start:])
 		if !ok {
 			b = b[start+1:]
 			continue
 		}
-		c.corrupt = c.corrupt || len(c.records) < earlier
-		c.records = append(c.records, rec)
+
+		contents.corrupt = contents.corrupt || len(contents.records) < earlier
+		contents.records = append(contents.records, rec)
 		b = b[start+int(rec.encodedSize()):]
 	}
 }

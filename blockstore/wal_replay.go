@@ -19,8 +19,8 @@ import (
 // discards them. It must precede any other change to the volume's replicas. If it fails or is
 // interrupted, the log stays.
 func (l *wal) replay() (result replayResult, err error) {
-	v := l.v
-	entries, err := v.fs.ReadDir(v.pool)
+	vol := l.v
+	entries, err := vol.fs.ReadDir(vol.pool)
 	if err != nil {
 		return result, err
 	}
@@ -32,15 +32,15 @@ func (l *wal) replay() (result replayResult, err error) {
 		if !ok {
 			continue
 		}
-		contents, err := v.readWALSegment(salt)
+		contents, err := vol.readWALSegment(salt)
 		if err != nil {
 			return result, err
 		}
 
-		name := v.walPath(salt)
+		name := vol.walPath(salt)
 		result.wasInUse = result.wasInUse || e.Size > 0
 		switch {
-		case v.usedByHadoop && len(contents.records) > 0:
+		case vol.usedByHadoop && len(contents.records) > 0:
 			l.reportError(fmt.Errorf("quarantining %s: Hadoop has used the volume since", name))
 			unusable = append(unusable, name)
 			continue
@@ -53,17 +53,17 @@ func (l *wal) replay() (result replayResult, err error) {
 		records = append(records, contents.records...)
 	}
 
-	result.unreplayed, err = v.omitOutdatedReplicas(groupWALRecords(records))
+	result.unreplayed, err = vol.omitOutdatedReplicas(groupWALRecords(records))
 	if err != nil {
 		return result, err
 	}
 	result.isScanned = true
 
 	batchSize := l.s.startupBatchSize()
-	err = v.replayReplicas(result.unreplayed, batchSize)
+	err = vol.replayReplicas(result.unreplayed, batchSize)
 	for isOutOfDescriptors(err) && batchSize > 1 {
 		batchSize /= 2
-		err = v.replayReplicas(result.unreplayed, batchSize)
+		err = vol.replayReplicas(result.unreplayed, batchSize)
 	}
 	if err != nil {
 		return result, err
@@ -72,13 +72,13 @@ func (l *wal) replay() (result replayResult, err error) {
 	// Only now that the replicas are durable may their records go. A rename empties a segment,
 	// because records are valid only with the salt in its name.
 	for _, name := range unusable {
-		if err := v.quarantineFile(name); err != nil {
+		if err := vol.quarantineFile(name); err != nil {
 			return result, err
 		}
 	}
 	for _, name := range intact {
-		emptied := v.walPath(newWALSalt())
-		if err := v.fs.Rename(name, emptied); err != nil {
+		emptied := vol.walPath(newWALSalt())
+		if err := vol.fs.Rename(name, emptied); err != nil {
 			return result, err
 		}
 		result.segments = append(result.segments, emptied)
@@ -86,9 +86,9 @@ func (l *wal) replay() (result replayResult, err error) {
 
 	// A lone segment remains if the previous startup has quarantined the other and then crashed.
 	result.wasInUse = result.wasInUse || len(intact) == 1
-	if v.hasFeatureLevel || len(intact)+len(unusable) > 0 {
+	if vol.hasFeatureLevel || len(intact)+len(unusable) > 0 {
 		// Even if no log was found, a killed process may have removed it without this sync.
-		if err := v.fs.SyncDir(v.pool); err != nil {
+		if err := vol.fs.SyncDir(vol.pool); err != nil {
 			return result, err
 		}
 	}
@@ -108,10 +108,10 @@ type replayResult struct {
 }
 
 // removeReplayedSegments deletes the files of a log whose replay has succeeded.
-func (s *Store) removeReplayedSegments(v *volume, result replayResult) {
+func (s *Store) removeReplayedSegments(vol *volume, result replayResult) {
 	for _, name := range result.segments {
 		s.notifier.enqueueCallback(func() { // runs after the corruption markers are written
-			_ = v.fs.Remove(name) // the next startup tries again
+			_ = vol.fs.Remove(name) // the next startup tries again
 		})
 	}
 }
@@ -136,6 +136,7 @@ func groupWALRecords(records []walRecord) (replicas []*loggedReplica) {
 	slices.SortFunc(records, func(a, b walRecord) int {
 		return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.end(), b.end()))
 	})
+
 	var r *loggedReplica
 	for _, rec := range records {
 		if r == nil || r.id != rec.id {
@@ -185,6 +186,7 @@ func (v *volume) omitOutdatedReplicas(replicas []*loggedReplica) ([]*loggedRepli
 				continue
 			}
 			listed[dir] = true
+
 			entries, err := v.fs.ReadDir(dir)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return nil, err
@@ -195,6 +197,7 @@ func (v *volume) omitOutdatedReplicas(replicas []*loggedReplica) ([]*loggedRepli
 			}
 		}
 	}
+
 	isOutdated := func(r *loggedReplica) bool { return r.genStamp < newest[r.id] }
 	return slices.DeleteFunc(replicas, isOutdated), nil
 }
@@ -203,6 +206,7 @@ func (v *volume) moveRestoredReplicaToFinalized(r *loggedReplica) error {
 	if err := v.createFinalizedDirIfMissing(r.id); err != nil {
 		return err
 	}
+
 	for _, from := range []string{r.metaPath, r.dataPath} {
 		to := v.replicaDirPath(r.id, inFinalized) + "/" + path.Base(from)
 		if from == to {
@@ -256,6 +260,7 @@ func (v *volume) openOrCreateBlockFile(id dfs.BlockID, base string) (vfs.File, s
 			return f, name, err
 		}
 	}
+
 	name := v.replicaDirPath(id, inRBW) + "/" + base
 	f, err := v.fs.Create(name)
 	return f, name, err
@@ -280,6 +285,7 @@ func (r *loggedReplica) restoreChecksums(data, meta vfs.File) error {
 	if _, err := meta.WriteAt(sum.encodeMetaHeader(), 0); err != nil {
 		return err
 	}
+
 	for i, rec := range r.records {
 		switch {
 		case r.finalized || rec.end()%sum.chunk == 0:
@@ -290,11 +296,13 @@ func (r *loggedReplica) restoreChecksums(data, meta vfs.File) error {
 				return err
 			}
 		}
+
 		metaOffset, _ := sum.checksumRange(rec.offset, rec.end())
 		if _, err := meta.WriteAt(rec.sums, metaOffset); err != nil {
 			return err
 		}
 	}
+
 	if r.finalized {
 		return meta.Truncate(sum.metaFileSize(r.records[0].end()))
 	}
@@ -310,10 +318,12 @@ func (rec *walRecord) adoptNewerChecksum(data, meta vfs.File) error {
 	if err != nil && err != io.EOF {
 		return err
 	}
+
 	stored := make([]byte, checksumSize)
 	if _, err := meta.ReadAt(stored, rec.sum.metaFileSize(start)); err != nil && err != io.EOF {
 		return err
 	}
+
 	candidates := []uint32{chunkChecksumAt(stored, 0)}
 	verified, _ := longestPrefixMatchingChecksum(rec.sum, chunk[:n], candidates)
 	if start+int64(verified) > rec.end() {
@@ -326,11 +336,11 @@ func (rec *walRecord) adoptNewerChecksum(data, meta vfs.File) error {
 // may have lost. After a kill their bytes are only in the page cache, and after a power failure
 // their names and sizes may have survived without the bytes. It takes twice as many as the log can
 // hold, since some will have bypassed it. It also syncs the unfinalized replicas.
-func (s *Store) recoverNewestSmallReplicas(v *volume, subdirs []string) error {
+func (s *Store) recoverNewestSmallReplicas(vol *volume, subdirs []string) error {
 	const limit = 4 * maxWALSegmentReplicas
 	var newest []vfs.Entry
 	for _, subdir := range subdirs {
-		entries, err := v.fs.ReadDir(v.pool + "/finalized/" + subdir)
+		entries, err := vol.fs.ReadDir(vol.pool + "/finalized/" + subdir)
 		if err != nil {
 			return err
 		}
@@ -346,12 +356,14 @@ func (s *Store) recoverNewestSmallReplicas(v *volume, subdirs []string) error {
 	var names []string
 	for _, e := range newest {
 		id := parseBlockFileName(e.Name).id
-		if r, ok := s.findReplica(id); ok && s.Verify(context.Background(), id) == nil { // marks a corrupt replica
-			names = append(names, v.dataPath(id, inFinalized), v.metaPath(id, r.Block.GenStamp, inFinalized))
+		// Verify also marks a corrupt replica.
+		if r, ok := s.findReplica(id); ok && s.Verify(context.Background(), id) == nil {
+			names = append(names,
+				vol.dataPath(id, inFinalized), vol.metaPath(id, r.Block.GenStamp, inFinalized))
 		}
 	}
 
-	err := s.syncWithUnfinalizedReplicas(v, names)
+	err := s.syncWithUnfinalizedReplicas(vol, names)
 	if isOutOfResources(err) {
 		return nil // that must not keep the volume's replicas from being read
 	}
@@ -359,21 +371,22 @@ func (s *Store) recoverNewestSmallReplicas(v *volume, subdirs []string) error {
 }
 
 // syncWithUnfinalizedReplicas syncs the named files, and rbw/ with all its files.
-func (s *Store) syncWithUnfinalizedReplicas(v *volume, names []string) error {
-	dir := v.pool + "/rbw"
-	entries, err := v.fs.ReadDir(dir)
+func (s *Store) syncWithUnfinalizedReplicas(vol *volume, names []string) error {
+	dir := vol.pool + "/rbw"
+	entries, err := vol.fs.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
 		names = append(names, dir+"/"+e.Name)
 	}
+
 	for batch := range slices.Chunk(names, s.startupBatchSize()) {
-		if err := v.syncFilesThatOpen(batch); err != nil {
+		if err := vol.syncFilesThatOpen(batch); err != nil {
 			return err
 		}
 	}
-	return v.fs.SyncDir(dir)
+	return vol.fs.SyncDir(dir)
 }
 
 // syncFilesThatOpen syncs the named files, except those that cannot be opened. Such a file is
@@ -382,6 +395,7 @@ func (v *volume) syncFilesThatOpen(names []string) error {
 	if syncFailed, err := v.syncExistingFiles(names); err == nil || syncFailed {
 		return err
 	}
+
 	for _, name := range names {
 		if syncFailed, err := v.syncExistingFiles([]string{name}); syncFailed {
 			return err

@@ -6,24 +6,30 @@ import (
 )
 
 // WriteReplica stores data as a new, finalized and durable replica. sums holds its checksums,
-// which the caller has verified, as for Writer.Write; if it is empty, they are computed. The call is
-// equivalent to Create, Write and Finalize, so an error may leave an unfinalized replica.
+// which the caller has verified, as for Writer.Write; if it is empty, they are computed. The call
+// is equivalent to Create, Write and Finalize, so an error may leave an unfinalized replica.
 //
 // A small replica is committed to the write-ahead log first. Its files can then be created directly
 // in finalized/, because replay completes them after a crash. That saves two renames.
-func (s *Store) WriteReplica(o CreateOptions, data, sums []byte) (Replica, error) {
-	o.Expected = int64(len(data))
-	r, err := s.insertNewReplica(o)
+func (s *Store) WriteReplica(opts CreateOptions, data, sums []byte) (Replica, error) {
+	opts.Expected = int64(len(data))
+	r, err := s.insertNewReplica(opts)
 	if err != nil {
 		return Replica{}, err
 	}
-	r.updateSpaceUsageLocked(0, o.Expected)
+	r.updateSpaceUsageLocked(0, opts.Expected)
 
 	if len(sums) == 0 {
 		sums = r.sum.computeChunkChecksums(data)
 	}
+
 	rec := walRecord{
-		id: r.id, genStamp: r.genStamp, finalized: true, sum: r.sum, data: data, sums: sums,
+		id:        r.id,
+		genStamp:  r.genStamp,
+		finalized: true,
+		sum:       r.sum,
+		data:      data,
+		sums:      sums,
 	}
 	_, sumsSize := r.sum.checksumRange(0, rec.end())
 	fitsRecord := len(data) > 0 && len(data) <= maxWALRecordData && int64(len(sums)) == sumsSize
@@ -32,15 +38,15 @@ func (s *Store) WriteReplica(o CreateOptions, data, sums []byte) (Replica, error
 		return s.createLoggedReplicaFiles(r, &rec)
 	}
 
-	w, err := s.startNewReplica(r, o)
+	writer, err := s.startNewReplica(r, opts)
 	if err != nil {
 		return Replica{}, err
 	}
-	defer w.Close()
-	if err := w.Write(0, data, sums, true); err != nil {
+	defer writer.Close()
+	if err := writer.Write(0, data, sums, true); err != nil {
 		return Replica{}, err
 	}
-	return w.Finalize()
+	return writer.Finalize()
 }
 
 // computeChunkChecksums returns the checksums of data as a meta file stores them.
