@@ -19,6 +19,7 @@ func (m *Manager) recordAbsentVolume(s *storage) {
 	if s.blocks == 0 {
 		return
 	}
+
 	if s.node.absent == nil {
 		s.node.absent = map[string]absentVolume{}
 	}

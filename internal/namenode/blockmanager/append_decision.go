@@ -71,8 +71,10 @@ func decideAppend(f appendFacts) appendDecision {
 	case f.canDegrade && hasEnough:
 		lowered := min(f.replication, max(1, f.usable), max(2, f.reliable))
 		return appendDecision{
-			replicas: usableReplicas, replication: lowered, isCritical: lowered >= 3,
-			shouldWait: insists && f.reliable == 2 && f.mayNodeReturn,
+			replicas:    usableReplicas,
+			replication: lowered,
+			isCritical:  lowered >= 3,
+			shouldWait:  insists && f.reliable == 2 && f.mayNodeReturn,
 		}
 	case f.canDegrade && canRebuildFromOne:
 		// The writer asks for a second DataNode before it changes any replica.

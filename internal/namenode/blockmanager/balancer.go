@@ -21,9 +21,12 @@ type MovableBlocksQuery struct {
 // replicas' locations. It examines the next budget replicas of the DataNode, and reports whether
 // more remain. The first call starts at a random replica, so that successive queries differ. It
 // fails if the DataNode is unknown.
-func (m *Manager) AppendMovableBlocks(dst []dfs.BlockWithLocations, q *MovableBlocksQuery, budget int) (_ []dfs.BlockWithLocations, more bool, err error) {
+func (m *Manager) AppendMovableBlocks(
+	dst []dfs.BlockWithLocations, q *MovableBlocksQuery, budget int,
+) (_ []dfs.BlockWithLocations, more bool, err error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	n := m.registry.nodes[q.Node]
 	if n == nil {
 		return dst, false, dfs.Errorf(dfs.IllegalArgument, "Datanode %s not found.", q.Node)
@@ -31,11 +34,17 @@ func (m *Manager) AppendMovableBlocks(dst []dfs.BlockWithLocations, q *MovableBl
 	if len(n.storages) == 0 {
 		return dst, false, nil
 	}
-	if q.cursor == nil { // the first storage is visited in two parts
+
+	// The scan begins and ends in the same storage, which is therefore listed twice.
+	if q.cursor == nil {
 		first := m.nextRandom() % uint64(len(n.storages))
 		q.last = n.storages[first].replicas.pick(m.nextRandom())
-		q.cursor = &replicaCursor{storages: slices.Concat(n.storages[first:], n.storages[:first+1]), after: q.last}
+		q.cursor = &replicaCursor{
+			storages: slices.Concat(n.storages[first:], n.storages[:first+1]),
+			after:    q.last,
+		}
 	}
+
 	for range budget {
 		id := q.cursor.next()
 		if id == 0 || (len(q.cursor.storages) == 1 && id > q.last) {
@@ -51,46 +60,54 @@ func (m *Manager) AppendMovableBlocks(dst []dfs.BlockWithLocations, q *MovableBl
 // describeBlockIfMovable returns a block and its locations for the balancer, if DataNode n has a
 // healthy replica that can be moved. As in HDFS, an internal block is represented by its whole
 // block group.
-func (m *Manager) describeBlockIfMovable(id dfs.BlockID, n *node, q *MovableBlocksQuery) (b dfs.BlockWithLocations, ok bool) {
-	r := m.replicas.lookupRecord(id)
-	if r == nil || r.flags&(flagOpen|flagRepair) != 0 || !m.replicas.hasReplicaOnNode(r, n) {
-		return b, false
+func (m *Manager) describeBlockIfMovable(
+	id dfs.BlockID, n *node, q *MovableBlocksQuery,
+) (movable dfs.BlockWithLocations, ok bool) {
+	record := m.replicas.lookupRecord(id)
+	if record == nil || record.flags&(flagOpen|flagRepair) != 0 || !m.replicas.hasReplicaOnNode(record, n) {
+		return movable, false
 	}
-	s, block := m.loadPlannerBlock(id)
+
+	stripe, block := m.loadPlannerBlock(id)
 	if block == nil {
-		return b, false
+		return movable, false
 	}
+
 	isKept := func(r planner.Replica) bool { return r.State.IsReadable() && r.State != planner.Excess }
 	i := slices.IndexFunc(block.Replicas, func(r planner.Replica) bool {
 		return r.Node == &n.Node && isKept(r) && r.FullyReported && (q.Type == 0 || r.Report.Type == q.Type)
 	})
-	b.Block = block.Block
-	if s.EC != nil {
-		b.Block = s.EC.Group
-		b.Data, b.CellSize = s.EC.Policy.Data, s.EC.Policy.CellSize
+
+	movable.Block = block.Block
+	if stripe.EC != nil {
+		movable.Block = stripe.EC.Group
+		movable.Data, movable.CellSize = stripe.EC.Policy.Data, stripe.EC.Policy.CellSize
 	}
-	if i < 0 || b.Length < q.MinSize {
-		return b, false
+	if i < 0 || movable.Length < q.MinSize {
+		return movable, false
 	}
-	isTarget := func(to *planner.Node) bool { return s.CanMove(block, block.Replicas[i].Volume, to) }
+
+	// A block of a group may move only if it is settled, and the planner accepts some target.
+	isTarget := func(to *planner.Node) bool { return stripe.CanMove(block, block.Replicas[i].Volume, to) }
 	isSettled := block.Count(planner.Live) == 1 && !block.Leaving && !block.IsDeleted()
-	if s.Tolerance() > 0 && !(isSettled && slices.ContainsFunc(m.cluster.Nodes, isTarget)) {
-		return b, false
+	if stripe.Tolerance() > 0 && !(isSettled && slices.ContainsFunc(m.cluster.Nodes, isTarget)) {
+		return movable, false
 	}
-	for _, part := range s.Blocks {
+
+	for _, part := range stripe.Blocks {
 		for _, r := range part.Replicas {
-			if part.ID.Group() != b.ID || !isKept(r) {
+			if part.ID.Group() != movable.ID || !isKept(r) {
 				continue
 			}
-			b.Nodes = append(b.Nodes, r.Node.ID.UUID)
-			b.Storages = append(b.Storages, r.Report.UUID)
-			b.Types = append(b.Types, r.Report.Type)
-			if s.EC != nil {
-				b.Indices = append(b.Indices, byte(part.ID.Index()))
+			movable.Nodes = append(movable.Nodes, r.Node.ID.UUID)
+			movable.Storages = append(movable.Storages, r.Report.UUID)
+			movable.Types = append(movable.Types, r.Report.Type)
+			if stripe.EC != nil {
+				movable.Indices = append(movable.Indices, byte(part.ID.Index()))
 			}
 		}
 	}
-	return b, true
+	return movable, true
 }
 
 // balancerBandwidth is the bandwidth limit that an administrator has set for balancer moves.

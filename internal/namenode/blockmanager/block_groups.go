@@ -16,19 +16,20 @@ func (m *Manager) LocateBlockGroup(b *dfs.LocatedBlock, policy *dfs.ECPolicy, re
 	for _, includeCorrupt := range []bool{false, true} {
 		b.Locs = make([]dfs.ReplicaLoc, 0, policy.TotalUnits())
 		b.Indices = make([]byte, 0, policy.TotalUnits())
-		good, damaged := 0, 0
+		healthyBlocks, corruptBlocks := 0, 0
 		for i := range policy.TotalUnits() {
 			locs, corrupt := m.LocateReplicas(b.Locs, b.ID+dfs.BlockID(i), reader)
 			if corrupt {
-				damaged++
+				corruptBlocks++
 			} else if len(locs) > len(b.Locs) {
-				good++
+				healthyBlocks++
 			}
 			for j := len(b.Locs); j < len(locs) && (includeCorrupt || !corrupt); j++ {
 				b.Locs, b.Indices = locs[:j+1], append(b.Indices, byte(i))
 			}
 		}
-		b.Corrupt = damaged > 0 && good < policy.RequiredBlocks(b.Length)
+
+		b.Corrupt = corruptBlocks > 0 && healthyBlocks < policy.RequiredBlocks(b.Length)
 		if !b.Corrupt {
 			return
 		}
@@ -41,19 +42,23 @@ func (m *Manager) LocateBlockGroup(b *dfs.LocatedBlock, policy *dfs.ECPolicy, re
 func (m *Manager) CanRecoverBlockGroup(group dfs.Block) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	c := protocol.Command{Block: group}
-	live := m.prepareStripedRecovery(&c)
+
+	cmd := protocol.Command{Block: group}
+	live := m.prepareStripedRecovery(&cmd)
 	if len(live) == 0 {
 		return false
 	}
+
 	begun, tried := 0, false
-	for _, o := range m.lookupOpenBlocks(group.ID) {
-		tried = tried || o.recoveryID != 0
-		if slices.ContainsFunc(o.replicas, func(p openReplica) bool { return p.reported }) {
+	for _, open := range m.lookupOpenBlocks(group.ID) {
+		tried = tried || open.recoveryID != 0
+		if slices.ContainsFunc(open.replicas, func(p openReplica) bool { return p.reported }) {
 			begun++
 		}
 	}
-	return !tried || begun >= c.Stripe.Policy.Data || len(slices.DeleteFunc(live, isOnHadoopDataNode)) > 0
+
+	hasOwnNode := len(slices.DeleteFunc(live, isOnHadoopDataNode)) > 0
+	return !tried || begun >= cmd.Stripe.Policy.Data || hasOwnNode
 }
 
 // IsBlockGroupLengthInvalid reports whether a writer's length for a block group is impossible:
@@ -61,10 +66,12 @@ func (m *Manager) CanRecoverBlockGroup(group dfs.Block) bool {
 func (m *Manager) IsBlockGroupLengthInvalid(group dfs.Block) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return group.Length == 0 || slices.ContainsFunc(m.src.expandToInternalBlocks(nil, group), func(u dfs.Block) bool {
-		_, longer := m.countFinalizedReplicasOfOneBlock(u)
+
+	isExceeded := func(internal dfs.Block) bool {
+		_, longer := m.countFinalizedReplicasOfOneBlock(internal)
 		return longer
-	})
+	}
+	return group.Length == 0 || slices.ContainsFunc(m.src.expandToInternalBlocks(nil, group), isExceeded)
 }
 
 // BlockGroupScrubber cycles through a Manager's block groups and schedules a scrub (an integrity
@@ -96,14 +103,21 @@ func (s *BlockGroupScrubber) IsBehind(m *Manager, fraction, minBacklog float64) 
 
 // ScheduleScrubs schedules integrity checks for the next given fraction of all block groups, and
 // returns how many. It examines at most limit groups, and skips any that lack an internal block.
-func (s *BlockGroupScrubber) ScheduleScrubs(m *Manager, now time.Time, fraction float64, limit int) (scheduled int) {
+func (s *BlockGroupScrubber) ScheduleScrubs(
+	m *Manager, now time.Time, fraction float64, limit int,
+) (scheduled int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	t := &m.replicas
-	s.backlog = min(s.backlog+fraction*float64(t.groups), float64(t.groups))
-	for budget := scrubBudget; s.backlog >= 1 && limit > 0 && budget > 0 && !m.areRepairsAndDeletionsSuspended(); budget-- {
-		switch id, r := t.nextRecord(&s.cursor); {
+
+	table := &m.replicas
+	s.backlog = min(s.backlog+fraction*float64(table.groups), float64(table.groups))
+
+	for budget := scrubBudget; s.backlog >= 1 && limit > 0 && budget > 0; budget-- {
+		if m.areRepairsAndDeletionsSuspended() {
+			break
+		}
+		switch id, r := table.nextRecord(&s.cursor); {
 		case r == nil:
 			s.cursor = 0
 		case !id.IsStriped() || id.Index() != 0:

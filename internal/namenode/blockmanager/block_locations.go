@@ -18,6 +18,7 @@ func (m *Manager) randomLiveNodeOnHost(addr netip.Addr) *node {
 			return n
 		}
 	}
+
 	for _, n := range list {
 		if n.Alive {
 			return n
@@ -40,16 +41,19 @@ func (m *Manager) nextRandom() uint64 {
 // LocateBlockGroup.
 //
 //	first     the reader's host, then its rack, then others; ties in random order
-//	last      suspect, down and out-of-service ones, and a node that can reconstruct the block from its parity group
-func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader netip.Addr) (locs []dfs.ReplicaLoc, corrupt bool) {
+//	last      suspect, down and out-of-service ones, and a node that can reconstruct the block
+//	          from its parity group
+func (m *Manager) LocateReplicas(
+	dst []dfs.ReplicaLoc, id dfs.BlockID, reader netip.Addr,
+) (locs []dfs.ReplicaLoc, corrupt bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 
-	r := m.replicas.lookupRecord(id)
-	if r == nil {
+	record := m.replicas.lookupRecord(id)
+	if record == nil {
 		return m.appendReconstructingDataNode(dst, len(dst), id), false
 	}
-	if r.flags&flagOpen != 0 {
+	if record.flags&flagOpen != 0 {
 		if o := m.open[id]; !o.complete {
 			locs = m.appendOpenBlockLocations(dst, o)
 			m.sortLocationsByHealth(locs[len(dst):])
@@ -58,29 +62,30 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 	}
 
 	from := len(dst)
-	var near []*node
-	var rk *rack
+	var readerNodes []*node
+	var readerRack *rack
 	if reader.IsValid() {
-		near = m.registry.byHost[reader.Unmap()]
-		if len(near) > 0 {
-			rk = near[0].rack
+		readerNodes = m.registry.byHost[reader.Unmap()]
+		if len(readerNodes) > 0 {
+			readerRack = readerNodes[0].rack
 		}
 	}
 
 	var buf slotBuffer
 	var keyBuf [len(buf)]uint64
 	keys := keyBuf[:0]
-	slots := m.replicas.appendReplicaSlots(buf[:0], r)
-	bad := 0
+	slots := m.replicas.appendReplicaSlots(buf[:0], record)
+	corruptCount := 0
 	for pass := 0; pass < 2 && len(dst) == from; pass++ {
-		for _, sl := range slots {
-			s, state := m.replicas.classifyReplica(sl)
+		for _, slot := range slots {
+			s, state := m.replicas.classifyReplica(slot)
 			switch {
 			case state.IsCorrupt():
-				bad++
+				corruptCount++
 			case state == planner.Excess && pass == 0: // returned only if there is no other replica
 			case state.IsReadable():
-				dst, keys = insertLocationSorted(dst, keys, from, m.locateForReader(s), m.replicaSortKeyForReader(s, near, rk))
+				key := m.replicaSortKeyForReader(s, readerNodes, readerRack)
+				dst, keys = insertLocationSorted(dst, keys, from, m.locateForReader(s), key)
 			}
 		}
 	}
@@ -90,15 +95,16 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 		isInMaintenance := func(l dfs.ReplicaLoc) bool { return l.Node.Admin == dfs.AdminInMaintenance }
 		dst = dst[:from+len(slices.DeleteFunc(dst[from:], isInMaintenance))]
 	}
-	if r.flags&flagGroup != 0 {
+	if record.flags&flagGroup != 0 {
 		dst = m.appendReconstructingDataNode(dst, from, id)
 	}
-	if len(dst) > from || bad == 0 {
+	if len(dst) > from || corruptCount == 0 {
 		return dst, false
 	}
 
-	for _, sl := range slots {
-		if s, state := m.replicas.classifyReplica(sl); state.IsCorrupt() {
+	// Only corrupt replicas are left.
+	for _, slot := range slots {
+		if s, state := m.replicas.classifyReplica(slot); state.IsCorrupt() {
 			dst = append(dst, s.location())
 		}
 	}
@@ -108,15 +114,16 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 // appendOpenBlockLocations appends the live locations of a block under construction or, if there
 // are none, those on DataNodes that are dead or have yet to report. Readers take a block without
 // locations for empty, and would silently miss its flushed bytes.
-func (m *Manager) appendOpenBlockLocations(dst []dfs.ReplicaLoc, o *openBlock) []dfs.ReplicaLoc {
-	storages := slices.DeleteFunc(m.upToDateReplicaStorages(o), func(s *storage) bool { return !s.node.Alive })
-	if len(storages) == 0 && !o.id.IsStriped() {
-		for _, p := range o.replicas {
-			if n := p.storage.node; !n.Alive || n.Reporting {
-				storages = append(storages, p.storage)
+func (m *Manager) appendOpenBlockLocations(dst []dfs.ReplicaLoc, open *openBlock) []dfs.ReplicaLoc {
+	storages := slices.DeleteFunc(m.upToDateReplicaStorages(open), func(s *storage) bool { return !s.node.Alive })
+	if len(storages) == 0 && !open.id.IsStriped() {
+		for _, replica := range open.replicas {
+			if n := replica.storage.node; !n.Alive || n.Reporting {
+				storages = append(storages, replica.storage)
 			}
 		}
 	}
+
 	for _, s := range storages {
 		dst = append(dst, m.locateForReader(s))
 	}
@@ -126,15 +133,16 @@ func (m *Manager) appendOpenBlockLocations(dst []dfs.ReplicaLoc, o *openBlock) [
 // replicaSortKeyForReader returns the key by which a replica is sorted for a reader. Bit 63 is set
 // if the node is out of service. Bits 60 and 61 hold the volume's health, and bits 56 and 57 the
 // network distance. The low bits are random, to spread readers over equivalent replicas.
-func (m *Manager) replicaSortKeyForReader(s *storage, near []*node, rk *rack) uint64 {
+func (m *Manager) replicaSortKeyForReader(s *storage, readerNodes []*node, readerRack *rack) uint64 {
 	n := s.node
 	key := m.nextRandom()>>8 | uint64(m.rateVolume(&s.Volume, !m.cfg.Place.ReadStale))<<60
 	if n.Admin != dfs.AdminNormal {
 		key |= 1 << 63
 	}
+
 	switch {
-	case len(near) > 0 && near[0].addr == n.addr:
-	case rk != nil && rk == n.rack:
+	case len(readerNodes) > 0 && readerNodes[0].addr == n.addr:
+	case readerRack != nil && readerRack == n.rack:
 		key |= 1 << 56
 	default:
 		key |= 2 << 56
@@ -147,7 +155,9 @@ func isHealthyAndInService(sortKey uint64) bool { return sortKey>>60 == uint64(p
 
 // insertLocationSorted inserts loc into dst[from:] and key into the parallel slice keys, keeping
 // both in ascending key order.
-func insertLocationSorted(dst []dfs.ReplicaLoc, keys []uint64, from int, loc dfs.ReplicaLoc, key uint64) ([]dfs.ReplicaLoc, []uint64) {
+func insertLocationSorted(
+	dst []dfs.ReplicaLoc, keys []uint64, from int, loc dfs.ReplicaLoc, key uint64,
+) ([]dfs.ReplicaLoc, []uint64) {
 	dst, keys = append(dst, loc), append(keys, key)
 	for i := len(keys) - 1; i > 0 && keys[i] < keys[i-1]; i-- {
 		keys[i], keys[i-1] = keys[i-1], keys[i]
@@ -159,24 +169,28 @@ func insertLocationSorted(dst []dfs.ReplicaLoc, keys []uint64, from int, loc dfs
 // appendReconstructingDataNode appends a DataNode that can serve a degraded read of the block, by
 // reconstructing it from the other blocks of its RAID-5 parity group. A DataNode that is already
 // listed is not added again.
-func (m *Manager) appendReconstructingDataNode(dst []dfs.ReplicaLoc, from int, id dfs.BlockID) []dfs.ReplicaLoc {
-	v := m.groups.DegradedReadVolume(id)
-	if v == nil {
+func (m *Manager) appendReconstructingDataNode(
+	dst []dfs.ReplicaLoc, from int, id dfs.BlockID,
+) []dfs.ReplicaLoc {
+	volume := m.groups.DegradedReadVolume(id)
+	if volume == nil {
 		return dst
 	}
-	s := m.registry.storageOf(v)
+
+	s := m.registry.storageOf(volume)
 	for _, l := range dst[from:] {
 		if l.Node == s.node.info {
 			return dst
 		}
 	}
+
 	dst = append(dst, m.locateForReader(s))
 	m.sortLocationsByHealth(dst[from:])
 	return dst
 }
 
-// rateVolume returns the health of a volume for a client's read or write. HDFS has settings by which
-// missed heartbeats don't count; heedsHeartbeats is then false.
+// rateVolume returns the health of a volume for a client's read or write. HDFS has settings by
+// which missed heartbeats don't count; heedsHeartbeats is then false.
 func (m *Manager) rateVolume(v *planner.Volume, heedsHeartbeats bool) planner.Health {
 	if heedsHeartbeats {
 		return m.cluster.VolumeHealth(v)

@@ -47,51 +47,55 @@ func (m *Manager) newPlacement(size int64, policy uint8) *placement {
 	return &placement{m: m, blockSize: size, policy: policy}
 }
 
-// ChooseTargets returns up to r.Count storages for new replicas, in pipeline order.
-func (m *Manager) ChooseTargets(r *PlaceRequest) []protocol.Target {
+// ChooseTargets returns up to req.Count storages for new replicas, in pipeline order.
+func (m *Manager) ChooseTargets(req *PlaceRequest) []protocol.Target {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	// A writer would wait for a DataNode that is down, and then most likely go on without it.
-	if targets := m.chooseTargetsForRequest(r, false); len(targets) >= max(1, r.MinCount) {
+	if targets := m.chooseTargetsForRequest(req, false); len(targets) >= max(1, req.MinCount) {
 		return targets
 	}
-	return m.chooseTargetsForRequest(r, true)
+	return m.chooseTargetsForRequest(req, true)
 }
 
-func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowDown bool) []protocol.Target {
-	p := m.newPlacement(r.Size, r.Policy)
-	p.allowDown, p.eligible = allowDown, r.eligible
-	p.favored, p.noLocal = r.Favored, r.NoLocal
-	if r.Writer.IsValid() {
-		p.writer = m.randomLiveNodeOnHost(r.Writer.Unmap())
+func (m *Manager) chooseTargetsForRequest(req *PlaceRequest, allowDown bool) []protocol.Target {
+	p := m.newPlacement(req.Size, req.Policy)
+	p.allowDown, p.eligible = allowDown, req.eligible
+	p.favored, p.noLocal = req.Favored, req.NoLocal
+	if req.Writer.IsValid() {
+		p.writer = m.randomLiveNodeOnHost(req.Writer.Unmap())
 	}
-	for _, id := range r.Exclude {
+
+	for _, id := range req.Exclude {
 		if n := m.registry.lookupNode(id); n != nil {
 			p.exclude = append(p.exclude, n)
 		}
 	}
-	if r.NoHadoop {
-		p.eligible = func(n *planner.Node) bool { return !n.IsHadoop && (r.eligible == nil || r.eligible(n)) }
+	if req.NoHadoop {
+		p.eligible = func(n *planner.Node) bool {
+			return !n.IsHadoop && (req.eligible == nil || req.eligible(n))
+		}
 	}
-	for _, id := range r.Existing {
+	for _, id := range req.Existing {
 		p.addExistingReplica(id)
 	}
 
-	if r.Striped {
-		return storagesToTargets(p.chooseStripedTargets(r.Count))
+	if req.Striped {
+		return storagesToTargets(p.chooseStripedTargets(req.Count))
 	}
 
 	var chosen []*storage
-	groupSize := dfs.ParityGroupSize(r.Policy)
-	mayPlaceForParity := groupSize > 0 && r.Count > 1 && len(r.Existing) == 0 && len(r.Favored) == 0
+	groupSize := dfs.ParityGroupSize(req.Policy)
+	mayPlaceForParity := groupSize > 0 && req.Count > 1 && len(req.Existing) == 0 && len(req.Favored) == 0
 	if mayPlaceForParity && p.chooseDataAndParityNodes(groupSize) {
 		chosen = p.chosen
 	} else {
-		chosen = p.chooseTargets(r.Count)
+		chosen = p.chooseTargets(req.Count)
 	}
 
 	start := p.writer
-	if len(r.Existing) > 0 && len(p.chosen) > 0 {
+	if len(req.Existing) > 0 && len(p.chosen) > 0 {
 		start = p.chosen[0].node
 	}
 	sortPipelineByDistance(start, chosen)
@@ -122,6 +126,8 @@ func (p *placement) chooseStripedTargets(count int) []*storage {
 		}
 		return sameRack < perRack
 	}
+
+	// Raise the limit per rack only when it leaves no DataNode to choose.
 	for ; perRack <= count && len(p.chosen) < count; perRack++ {
 		p.fellBack = false
 		p.chooseTargets(count - len(p.chosen))
@@ -131,10 +137,10 @@ func (p *placement) chooseStripedTargets(count int) []*storage {
 
 // chooseDataAndParityNodes chooses the two DataNodes that a new RAID-5 block is written to, and
 // reports whether it found them. For the parity it prefers a DataNode whose next parity group still
-// has fewer than k data blocks. For the data it prefers the writer's DataNode, unless that already
-// holds a block of the same parity group.
-func (p *placement) chooseDataAndParityNodes(k int) bool {
-	g := p.m.groups
+// has fewer than groupSize data blocks. For the data it prefers the writer's DataNode, unless that
+// already holds a block of the same parity group.
+func (p *placement) chooseDataAndParityNodes(groupSize int) bool {
+	groups := p.m.groups
 	p.grouped = true
 	defer func() { p.grouped, p.eligible = false, nil }()
 
@@ -142,22 +148,25 @@ func (p *placement) chooseDataAndParityNodes(k int) bool {
 	if p.writer != nil {
 		writer = &p.writer.Node
 	}
+
 	for _, strict := range []bool{true, false} {
 		p.strict = strict
-		for _, parityNode := range g.RankParityNodes(k, writer, strict) {
+		for _, parityNode := range groups.RankParityNodes(groupSize, writer, strict) {
 			p.chosen, p.eligible = p.chosen[:0], nil
 			p.types = planner.RequiredStorageTypes(p.policy, 2)
 			p.computeLoadAndRackLimits(2)
 			if !p.tryNodeAsTarget(p.m.registry.nodes[parityNode.ID.UUID]) {
 				continue
 			}
-			p.eligible = g.DataBlockNodeFilter(parityNode, k)
+
+			p.eligible = groups.DataBlockNodeFilter(parityNode, groupSize)
 			if (p.writer != nil && p.tryNodeAsTarget(p.writer)) || p.chooseRandomTarget(nil, nil) {
-				g.ReservePlacement(parityNode, &p.chosen[1].node.Node, k)
+				groups.ReservePlacement(parityNode, &p.chosen[1].node.Node, groupSize)
 				return true
 			}
 		}
 	}
+
 	p.chosen = p.chosen[:0]
 	return false
 }
@@ -169,14 +178,16 @@ func (p *placement) chooseTargets(count int) []*storage {
 	for _, s := range p.chosen {
 		existing = append(existing, &s.Volume)
 	}
+
 	_, p.types = planner.MatchStorageTypes(p.policy, before+count, existing)
 	if len(p.types) > count {
 		p.types = p.types[:count]
 	}
 	p.computeLoadAndRackLimits(before + count)
 
+	worstByPass := []planner.Health{planner.Healthy, planner.Healthy, planner.Suspect, planner.Down}
 	for {
-		for pass, worst := range []planner.Health{planner.Healthy, planner.Healthy, planner.Suspect, planner.Down} {
+		for pass, worst := range worstByPass {
 			if worst == planner.Down && !p.allowDown {
 				break
 			}
@@ -186,6 +197,7 @@ func (p *placement) chooseTargets(count int) []*storage {
 				return p.chosen[before:]
 			}
 		}
+
 		if p.fellBack || !p.useFallbackStorageTypes() {
 			return p.chosen[before:]
 		}
@@ -199,7 +211,8 @@ func (m *Manager) busyThreshold() float64 {
 	if m.cfg.Place.IgnoreLoad {
 		return 0
 	}
-	return m.cfg.Place.LoadFactor * float64(m.registry.totals.inServiceStreams) / float64(max(1, m.cluster.InServiceNodes))
+	streams := float64(m.registry.totals.inServiceStreams)
+	return m.cfg.Place.LoadFactor * streams / float64(max(1, m.cluster.InServiceNodes))
 }
 
 // computeLoadAndRackLimits computes the load above which a node is busy, and the maximum replicas
@@ -207,6 +220,7 @@ func (m *Manager) busyThreshold() float64 {
 func (p *placement) computeLoadAndRackLimits(total int) {
 	m := p.m
 	p.maxLoad = m.busyThreshold()
+
 	// As in HDFS, a rack gets an even share of the replicas plus one, and never all of them.
 	p.maxPerRack = total
 	if len(m.cluster.Racks) > 1 && total > 1 {
@@ -220,13 +234,14 @@ func (p *placement) computeLoadAndRackLimits(total int) {
 // addTargetsUntilEnough chooses replica targets, favored nodes first, until the block has the given
 // total or no suitable DataNode is left.
 func (p *placement) addTargetsUntilEnough(total int) {
-	for _, f := range p.favored {
+	for _, name := range p.favored {
 		if len(p.chosen) < total {
-			if n := p.m.registry.liveNodeByName(f); n != nil {
+			if n := p.m.registry.liveNodeByName(name); n != nil {
 				p.tryNodeAsTarget(n)
 			}
 		}
 	}
+
 	for len(p.chosen) < total && p.chooseNextTarget() {
 	}
 }
@@ -268,6 +283,7 @@ func (p *placement) chooseRandomTarget(in, notIn *rack) bool {
 	if len(nodes) == 0 {
 		return false
 	}
+
 	if len(nodes) > randomTries {
 		for range randomTries {
 			if n := nodes[p.m.rng.IntN(len(nodes))]; n.rack != notIn && p.tryNodeAsTarget(n) {
@@ -275,6 +291,7 @@ func (p *placement) chooseRandomTarget(in, notIn *rack) bool {
 			}
 		}
 	}
+
 	start := p.m.rng.IntN(len(nodes))
 	for i := range nodes {
 		n := nodes[(start+i)%len(nodes)]
@@ -315,13 +332,13 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 		return false
 	}
 
-	for i, t := range p.types {
-		if i > 0 && t == p.types[i-1] {
+	for i, storageType := range p.types {
+		if i > 0 && storageType == p.types[i-1] {
 			continue
 		}
-		v := p.m.cluster.ChooseVolume(&n.Node, t, p.blockSize, p.m.rng.Uint64())
-		if v != nil && p.m.rateVolumeForWrite(v) <= p.worst {
-			p.chosen = append(p.chosen, n.storages[slices.Index(n.Volumes, v)])
+		volume := p.m.cluster.ChooseVolume(&n.Node, storageType, p.blockSize, p.m.rng.Uint64())
+		if volume != nil && p.m.rateVolumeForWrite(volume) <= p.worst {
+			p.chosen = append(p.chosen, n.storages[slices.Index(n.Volumes, volume)])
 			p.types = slices.Delete(p.types, i, i+1)
 			return true
 		}
@@ -335,8 +352,8 @@ func (p *placement) wouldBreakPipeline(n *node) bool {
 	return n.IsIsolated && !p.isStriped && len(p.chosen)+len(p.types) > 1
 }
 
-// rateVolumeForWrite returns the health of a target. Stale DataNodes are not avoided if they make up
-// more than StaleRatio of the cluster.
+// rateVolumeForWrite returns the health of a target. Stale DataNodes are not avoided if they
+// make up more than StaleRatio of the cluster.
 func (m *Manager) rateVolumeForWrite(v *planner.Volume) planner.Health {
 	areFewStale := float64(m.downScan.staleNodes) <= m.cfg.Place.StaleRatio*float64(len(m.registry.live))
 	return m.rateVolume(v, !m.cfg.Place.WriteStale && areFewStale)
@@ -345,10 +362,10 @@ func (m *Manager) rateVolumeForWrite(v *planner.Volume) planner.Health {
 // useFallbackStorageTypes replaces the unavailable storage types with the policy's fallback types,
 // and reports whether any changed.
 func (p *placement) useFallbackStorageTypes() bool {
-	list := planner.StoragePolicy(p.policy).CreationFallback
+	fallbacks := planner.StoragePolicy(p.policy).CreationFallback
 	changed := false
 	for i, t := range p.types {
-		for _, alt := range list {
+		for _, alt := range fallbacks {
 			if alt != t {
 				p.types[i], changed = alt, true
 				break
@@ -368,6 +385,7 @@ func sortPipelineByDistance(start *node, list []*storage) {
 				best = j
 			}
 		}
+
 		s := list[best]
 		copy(list[i+1:best+1], list[i:best])
 		list[i] = s

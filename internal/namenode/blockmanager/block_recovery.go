@@ -24,23 +24,24 @@ import (
 func (m *Manager) CountFinalizedReplicas(b dfs.Block) int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	if !b.ID.IsStriped() {
 		count, _ := m.countFinalizedReplicasOfOneBlock(b)
 		return count
 	}
 
 	internalBlocks := 0
-	for _, u := range m.src.expandToInternalBlocks(nil, b) {
-		count, longer := m.countFinalizedReplicasOfOneBlock(u)
+	for _, internal := range m.src.expandToInternalBlocks(nil, b) {
+		count, longer := m.countFinalizedReplicasOfOneBlock(internal)
 		if longer {
 			return 0
 		}
-		if u.Length > 0 {
+		if internal.Length > 0 {
 			internalBlocks += min(count, 1)
 		}
 	}
 
-	if f, _ := m.src.Block(b.ID); f.EC == nil || internalBlocks < max(1, f.EC.RequiredBlocks(b.Length)) {
+	if meta, _ := m.src.Block(b.ID); meta.EC == nil || internalBlocks < max(1, meta.EC.RequiredBlocks(b.Length)) {
 		return 0
 	}
 	return m.cfg.MinReplication
@@ -49,31 +50,32 @@ func (m *Manager) CountFinalizedReplicas(b dfs.Block) int {
 // countFinalizedReplicasOfOneBlock counts the finalized replicas of a replicated or internal block.
 // It also reports whether any replica has b's generation stamp but is longer than b.
 func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, longer bool) {
-	r := m.replicas.lookupRecord(b.ID)
-	if r == nil {
+	record := m.replicas.lookupRecord(b.ID)
+	if record == nil {
 		return 0, false
 	}
 
-	count = m.replicas.countReadableReplicas(r)
-	if o := m.open[b.ID]; o != nil {
+	count = m.replicas.countReadableReplicas(record)
+	if open := m.open[b.ID]; open != nil {
 		reopening := m.src.Reopening(b.ID)
 		isEmptyAppend := b == reopening.Block
-		for _, p := range o.replicas {
-			if isEmptyAppend && p.isAheadOf(b) {
+		for _, replica := range open.replicas {
+			if isEmptyAppend && replica.isAheadOf(b) {
 				return 0, false // an append has begun, so the other members' reports are out of date
 			}
-			isFinal := p.reported && p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp
-			if !isFinal || p.storage.Lost {
+			isFinal := replica.reported && replica.state == dfs.ReplicaFinalized && replica.genStamp == b.GenStamp
+			if !isFinal || replica.storage.Lost {
 				continue
 			}
 			// A DataNode that has stopped may have reopened its replica without reporting that.
-			mayBeOutdated := p.storage.node.Connection != planner.Connected || !p.storage.FullyReported
+			mayBeOutdated := replica.storage.node.Connection != planner.Connected ||
+				!replica.storage.FullyReported
 			if isEmptyAppend && mayBeOutdated && !reopening.RenewsGenStamp {
 				continue
 			}
 
-			longer = longer || p.length > b.Length
-			if p.length == b.Length && p.storage.node.Alive {
+			longer = longer || replica.length > b.Length
+			if replica.length == b.Length && replica.storage.node.Alive {
 				count++
 			}
 		}
@@ -85,8 +87,8 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 // internal blocks.
 func (m *Manager) lookupOpenBlocks(id dfs.BlockID) (list []*openBlock) {
 	var blockBuf singleBlockBuffer
-	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
-		if o := m.open[u.ID]; o != nil {
+	for _, block := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
+		if o := m.open[block.ID]; o != nil {
 			list = append(list, o)
 		}
 	}
@@ -99,22 +101,26 @@ func (m *Manager) lookupOpenBlocks(id dfs.BlockID) (list []*openBlock) {
 //
 // The potentially longest replica comes first, because readers take the block's length from it.
 // Replicas that are being written keep their pipeline order.
-func (m *Manager) upToDateOpenReplicas(o *openBlock) []openReplica {
-	f, _ := m.src.Block(o.id)
+func (m *Manager) upToDateOpenReplicas(open *openBlock) []openReplica {
+	meta, _ := m.src.Block(open.id)
 	var current, fallback []openReplica
-	for _, p := range o.replicas {
+	for _, replica := range open.replicas {
 		switch {
-		case p.storage.Lost:
-		case p.fallback && !p.target:
-			fallback = append(fallback, p)
-		case p.target || p.genStamp >= f.GenStamp:
-			current = append(current, p)
+		case replica.storage.Lost:
+		case replica.fallback && !replica.target:
+			fallback = append(fallback, replica)
+		case replica.target || replica.genStamp >= meta.GenStamp:
+			current = append(current, replica)
 		}
 	}
+
 	if len(current) == 0 {
 		current = fallback
 	}
-	slices.SortStableFunc(current, func(a, b openReplica) int { return cmp.Compare(b.maxLength(), a.maxLength()) })
+
+	slices.SortStableFunc(current, func(a, b openReplica) int {
+		return cmp.Compare(b.maxLength(), a.maxLength())
+	})
 	return current
 }
 
@@ -165,9 +171,10 @@ func storagesWithHealthyReplica(t *blocksMap, id dfs.BlockID) (list []*storage) 
 	if r == nil {
 		return nil
 	}
+
 	var buf slotBuffer
-	for _, sl := range t.appendReplicaSlots(buf[:0], r) {
-		if s, state := t.classifyReplica(sl); state.IsReadable() {
+	for _, slot := range t.appendReplicaSlots(buf[:0], r) {
+		if s, state := t.classifyReplica(slot); state.IsReadable() {
 			list = append(list, s)
 		}
 	}
@@ -181,88 +188,107 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	b := rec.Block.Block
-	if !m.isBlockIncomplete(b.ID) {
+
+	block := rec.Block.Block
+	if !m.isBlockIncomplete(block.ID) {
 		return false
 	}
 
 	// A block group's recovery state is kept with internal block 0.
-	o := m.getOrCreateOpenBlock(b.ID, protocol.BlockMeta{GenStamp: b.GenStamp, Length: b.Length})
-	c := protocol.Command{Kind: protocol.CmdRecover, Block: b, RecoveryID: rec.ID, NewLength: rec.NewLength}
-	if o.recoveryAttempts == 0 {
-		o.recoveryBegan = m.now
+	meta := protocol.BlockMeta{GenStamp: block.GenStamp, Length: block.Length}
+	open := m.getOrCreateOpenBlock(block.ID, meta)
+	if open.recoveryAttempts == 0 {
+		open.recoveryBegan = m.now
 	}
 
+	cmd := protocol.Command{
+		Kind:       protocol.CmdRecover,
+		Block:      block,
+		RecoveryID: rec.ID,
+		NewLength:  rec.NewLength,
+	}
+
+	// Complete the command, and find the DataNodes that could be its primary.
 	var candidates []recoveryMember
 	var reconstructor *storage
 	switch {
-	case b.ID.IsStriped():
-		candidates = setRecoveryTargets(&c, m.prepareStripedRecovery(&c))
-		candidates = preferMembers(candidates, func(x recoveryMember) bool { return !x.storage.node.IsHadoop })
+	case block.ID.IsStriped():
+		candidates = setRecoveryTargets(&cmd, m.prepareStripedRecovery(&cmd))
+		isOwn := func(member recoveryMember) bool { return !member.storage.node.IsHadoop }
+		candidates = preferMembers(candidates, isOwn)
 	case rec.Source.ID != 0:
-		candidates = setRecoveryTargets(&c, storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
-		c.Sources = []protocol.BlockSource{{Block: rec.Source, Targets: c.Targets}}
-		_, c.Sum, _ = m.groups.ReconstructionSources(rec.Source.ID)
-		reconstructor = m.chooseReconstructor(b, rec.Source.ID, candidates)
+		candidates = setRecoveryTargets(&cmd, storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
+		cmd.Sources = []protocol.BlockSource{{Block: rec.Source, Targets: cmd.Targets}}
+		_, cmd.Sum, _ = m.groups.ReconstructionSources(rec.Source.ID)
+		reconstructor = m.chooseReconstructor(block, rec.Source.ID, candidates)
 		if reconstructor != nil {
 			candidates = append(candidates, recoveryMember{storage: reconstructor})
 		}
 	default:
-		candidates = prepareReplicatedRecovery(&c, m.collectRecoveryEvidence(rec.Block))
-		if m.now.Sub(o.recoveryBegan) >= m.cfg.Liveness.Stale { // a member may send heartbeats, and yet never answer
-			c.Overdue = len(c.Targets)
+		candidates = prepareReplicatedRecovery(&cmd, m.collectRecoveryEvidence(rec.Block))
+
+		// A member may send heartbeats, and yet never answer.
+		if m.now.Sub(open.recoveryBegan) >= m.cfg.Liveness.Stale {
+			cmd.Overdue = len(cmd.Targets)
 		}
-		if o.recoveryAttempts == 0 && !rec.Block.GiveUp {
-			m.guardAgainstIsolatedPrimary(&c)
+		if open.recoveryAttempts == 0 && !rec.Block.GiveUp {
+			m.guardAgainstIsolatedPrimary(&cmd)
 		}
 	}
 	if len(candidates) == 0 {
 		return false
 	}
 
-	m.withdrawRecoveryOffers(o, nil)
-	o.reconstructor = nil
-	o.recoveryAttempts++
+	m.withdrawRecoveryOffers(open, nil)
+	open.reconstructor = nil
+	open.recoveryAttempts++
 
 	// The previous primary may be unable to reach the others.
-	isAlternative := func(x recoveryMember) bool { return x.storage.node != o.primary && !m.cluster.IsStale(x.storage.Node) }
-	isHealthy := func(x recoveryMember) bool { return m.cluster.VolumeHealth(&x.storage.Volume) == planner.Healthy }
-	for _, x := range preferMembers(preferMembers(candidates, isAlternative), isHealthy) {
-		switch {
-		case x.storage == reconstructor: // it acts only if the holders do not, so they get no copy
-			o.reconstructor = reconstructor.node
-			m.setTruncateCopyTargets(&c, o, x.storage.node, candidates)
-		case rec.Source.ID != 0:
-			m.setTruncateCopyTargets(&c, o, x.storage.node, nil)
-		}
-		c.Incarnation = x.incarnation
-		m.scheduleCommand(x.storage.node, c)
-		o.candidates = append(o.candidates, x.storage.node)
+	isAlternative := func(member recoveryMember) bool {
+		return member.storage.node != open.primary && !m.cluster.IsStale(member.storage.Node)
 	}
-	m.setRecoveryID(o, rec.ID)
+	isHealthy := func(member recoveryMember) bool {
+		return m.cluster.VolumeHealth(&member.storage.Volume) == planner.Healthy
+	}
+	for _, member := range preferMembers(preferMembers(candidates, isAlternative), isHealthy) {
+		switch {
+		case member.storage == reconstructor: // it acts only if the holders do not, so they get no copy
+			open.reconstructor = reconstructor.node
+			m.setTruncateCopyTargets(&cmd, open, member.storage.node, candidates)
+		case rec.Source.ID != 0:
+			m.setTruncateCopyTargets(&cmd, open, member.storage.node, nil)
+		}
+		cmd.Incarnation = member.incarnation
+		m.scheduleCommand(member.storage.node, cmd)
+		open.candidates = append(open.candidates, member.storage.node)
+	}
+	m.setRecoveryID(open, rec.ID)
 	return true
 }
 
-// guardAgainstIsolatedPrimary makes the recovery c fail if its primary reaches neither of two other
-// DataNodes. The primary is then the more likely one to be at fault, and its replica could never be
-// copied. If the pipeline has only one other member, the second DataNode is any healthy one.
-func (m *Manager) guardAgainstIsolatedPrimary(c *protocol.Command) {
+// guardAgainstIsolatedPrimary makes the recovery cmd fail if its primary reaches neither of two
+// other DataNodes. The primary is then the more likely one to be at fault, and its replica could
+// never be copied. If the pipeline has only one other member, the second DataNode is any healthy
+// one.
+func (m *Manager) guardAgainstIsolatedPrimary(cmd *protocol.Command) {
 	var members []*node
-	for _, t := range c.Targets {
+	for _, t := range cmd.Targets {
 		if n := m.registry.lookupNode(t.Node); n != nil && m.cluster.NodeHealth(&n.Node) < planner.Down {
 			members = append(members, n)
 		}
 	}
+
 	if len(members) == 2 {
 		isBystander := func(n *node) bool {
 			return !slices.Contains(members, n) && m.cluster.NodeHealth(&n.Node) == planner.Healthy
 		}
 		if i := slices.IndexFunc(m.registry.live, isBystander); i >= 0 {
-			c.Bystander = m.registry.live[i].addressKey()
+			cmd.Bystander = m.registry.live[i].addressKey()
 		}
 	}
-	if len(members) > 2 || c.Bystander != "" {
-		c.MinReplicas = 2
+
+	if len(members) > 2 || cmd.Bystander != "" {
+		cmd.MinReplicas = 2
 	}
 }
 
@@ -272,11 +298,13 @@ func (m *Manager) chooseReconstructor(b dfs.Block, source dfs.BlockID, holders [
 	if m.groups.DegradedReadVolume(source) == nil {
 		return nil
 	}
-	f, _ := m.src.Block(b.ID)
-	p := m.newPlacement(b.Length, f.Policy)
-	for _, x := range holders {
-		p.exclude = append(p.exclude, x.storage.node)
+
+	meta, _ := m.src.Block(b.ID)
+	p := m.newPlacement(b.Length, meta.Policy)
+	for _, holder := range holders {
+		p.exclude = append(p.exclude, holder.storage.node)
 	}
+
 	for _, s := range p.chooseTargets(3) {
 		if !s.node.IsHadoop {
 			return s
@@ -325,39 +353,49 @@ func setRecoveryTargets(c *protocol.Command, storages []*storage) (candidates []
 	return candidates
 }
 
-// prepareReplicatedRecovery adds the members of a pipeline to c, and returns the candidates for the
-// primary. Those with the best replicas come first, because a primary copies its own replica to the
-// members that have a short one.
-func prepareReplicatedRecovery(c *protocol.Command, e *RecoveryEvidence) []recoveryMember {
-	c.Members = protocol.RecoveryMembers{Absent: e.Absent, Stale: e.Stale, GiveUp: e.GiveUp, Unlisted: e.Unlisted}
-	c.Block, c.Flushed = e.Block, e.Flushed
-	d := blockrecovery.Decide(e.Evidence)
-	isWitness := func(x recoveryMember) bool { return x.replica != nil && blockrecovery.IsWitness(*x.replica, e.Block) }
-	isLongEnough := func(x recoveryMember) bool { return x.replica != nil && x.replica.Block.Length >= d.Length }
-	best := preferMembers(preferMembers(e.members, isWitness), isLongEnough)
+// prepareReplicatedRecovery adds the members of a pipeline to cmd, and returns the candidates for
+// the primary. Those with the best replicas come first, because a primary copies its own replica to
+// the members that have a short one.
+func prepareReplicatedRecovery(cmd *protocol.Command, evidence *RecoveryEvidence) []recoveryMember {
+	cmd.Members = protocol.RecoveryMembers{
+		Absent:   evidence.Absent,
+		Stale:    evidence.Stale,
+		GiveUp:   evidence.GiveUp,
+		Unlisted: evidence.Unlisted,
+	}
+	cmd.Block, cmd.Flushed = evidence.Block, evidence.Flushed
+
+	decision := blockrecovery.Decide(evidence.Evidence)
+	isWitness := func(member recoveryMember) bool {
+		return member.replica != nil && blockrecovery.IsWitness(*member.replica, evidence.Block)
+	}
+	isLongEnough := func(member recoveryMember) bool {
+		return member.replica != nil && member.replica.Block.Length >= decision.Length
+	}
+	best := preferMembers(preferMembers(evidence.members, isWitness), isLongEnough)
 
 	// A Hadoop DataNode truncates to the shortest replica that it finds, and ignores the members
 	// that do not respond. If it must be the primary, it is told only of the best replicas.
-	isOwn := func(x recoveryMember) bool { return !x.storage.node.IsHadoop }
-	targets := e.members
+	isOwn := func(member recoveryMember) bool { return !member.storage.node.IsHadoop }
+	targets := evidence.members
 	if !slices.ContainsFunc(targets, isOwn) {
 		targets = best
 	} else if !slices.ContainsFunc(best, isOwn) {
 		best = targets
 	}
 
-	for _, x := range targets {
-		c.Targets = append(c.Targets, x.storage.ToCommandTarget())
-		if x.pending {
-			c.Members.Absent-- // the primary asks it
+	for _, member := range targets {
+		cmd.Targets = append(cmd.Targets, member.storage.ToCommandTarget())
+		if member.pending {
+			cmd.Members.Absent-- // the primary asks it
 		}
 	}
 
 	// A stale DataNode may only have lost touch with this NameNode, so it gets a last chance.
-	if d.Unproven && slices.ContainsFunc(targets, isOwn) {
-		c.Targets = append(c.Targets, storagesToTargets(e.stale)...)
-		c.Overdue = len(e.stale)
-		c.Members.Stale -= len(e.stale)
+	if decision.Unproven && slices.ContainsFunc(targets, isOwn) {
+		cmd.Targets = append(cmd.Targets, storagesToTargets(evidence.stale)...)
+		cmd.Overdue = len(evidence.stale)
+		cmd.Members.Stale -= len(evidence.stale)
 	}
 	return preferMembers(best, isOwn)
 }
@@ -375,7 +413,9 @@ func isOnHadoopDataNode(s *storage) bool { return s.node.IsHadoop }
 // filterResponsiveStorages filters the list in place, keeping the storages on DataNodes that are
 // neither dead nor stale.
 func (m *Manager) filterResponsiveStorages(list []*storage) []*storage {
-	return slices.DeleteFunc(list, func(s *storage) bool { return !s.node.Alive || m.cluster.IsStale(&s.node.Node) })
+	return slices.DeleteFunc(list, func(s *storage) bool {
+		return !s.node.Alive || m.cluster.IsStale(&s.node.Node)
+	})
 }
 
 // keepOneStoragePerNode returns the first storage of each DataNode. A DataNode may have reported a
@@ -392,20 +432,23 @@ func keepOneStoragePerNode(list []*storage) (kept []*storage) {
 // prepareStripedRecovery adds a block group's policy and internal blocks to a recovery command, and
 // returns their storages. It returns nil if too few internal blocks are available to decode a
 // stripe, since absent DataNodes might have the rest.
-func (m *Manager) prepareStripedRecovery(c *protocol.Command) (live []*storage) {
-	for _, o := range m.lookupOpenBlocks(c.Block.ID) {
-		storages := keepOneStoragePerNode(m.filterResponsiveStorages(m.upToDateReplicaStorages(o)))
+func (m *Manager) prepareStripedRecovery(cmd *protocol.Command) (live []*storage) {
+	for _, open := range m.lookupOpenBlocks(cmd.Block.ID) {
+		storages := keepOneStoragePerNode(m.filterResponsiveStorages(m.upToDateReplicaStorages(open)))
 		if len(storages) > 0 {
-			c.Sources = append(c.Sources, protocol.BlockSource{Block: dfs.Block{ID: o.id, GenStamp: c.Block.GenStamp}, Targets: storagesToTargets(storages)})
+			cmd.Sources = append(cmd.Sources, protocol.BlockSource{
+				Block:   dfs.Block{ID: open.id, GenStamp: cmd.Block.GenStamp},
+				Targets: storagesToTargets(storages),
+			})
 			live = append(live, storages...)
 		}
 	}
 
-	f, _ := m.src.Block(c.Block.ID)
-	if f.EC == nil || len(c.Sources) < f.EC.Data {
+	meta, _ := m.src.Block(cmd.Block.ID)
+	if meta.EC == nil || len(cmd.Sources) < meta.EC.Data {
 		return nil
 	}
-	c.Stripe = &protocol.Stripe{Policy: *f.EC, Group: c.Block}
+	cmd.Stripe = &protocol.Stripe{Policy: *meta.EC, Group: cmd.Block}
 	return live
 }
 
@@ -413,34 +456,37 @@ func (m *Manager) prepareStripedRecovery(c *protocol.Command) (live []*storage) 
 // targets stay unreachable, the file is closed with one, and repair looks for other targets.
 const maxAttemptsToReplicateCopy = 4
 
-// setTruncateCopyTargets chooses the storages for the new block of the copy-on-truncate c, starting
-// with one on the primary DataNode.
-func (m *Manager) setTruncateCopyTargets(c *protocol.Command, o *openBlock, primary *node, excluded []recoveryMember) {
-	f, _ := m.src.Block(c.Block.ID)
-	want := int(f.Replication)
-	if dfs.ParityGroupSize(f.Policy) > 0 {
+// setTruncateCopyTargets chooses the storages for the new block of the copy-on-truncate cmd,
+// starting with one on the primary DataNode.
+func (m *Manager) setTruncateCopyTargets(
+	cmd *protocol.Command, open *openBlock, primary *node, excluded []recoveryMember,
+) {
+	meta, _ := m.src.Block(cmd.Block.ID)
+	want := int(meta.Replication)
+	if dfs.ParityGroupSize(meta.Policy) > 0 {
 		want = 2 // a RAID-5 block has two replicas until parity protects it
 	}
+
 	// A source in a parity group may be deleted once the copy is committed, so the copy must survive
 	// a failure from the start. With a spare target, a silent one causes no delay.
-	source, _ := m.src.Block(c.Sources[0].Block.ID)
-	if source.Group != 0 && want > 1 && o.recoveryAttempts <= maxAttemptsToReplicateCopy {
-		c.MinReplicas, want = 2, max(want, 3)
+	source, _ := m.src.Block(cmd.Sources[0].Block.ID)
+	if source.Group != 0 && want > 1 && open.recoveryAttempts <= maxAttemptsToReplicateCopy {
+		cmd.MinReplicas, want = 2, max(want, 3)
 	}
 
-	p := m.newPlacement(c.Block.Length, f.Policy)
+	p := m.newPlacement(cmd.Block.Length, meta.Policy)
 	p.writer, p.exclude = primary, []*node{primary}
-	for _, x := range excluded {
-		p.exclude = append(p.exclude, x.storage.node)
+	for _, member := range excluded {
+		p.exclude = append(p.exclude, member.storage.node)
 	}
 
-	c.Targets = nil
+	cmd.Targets = nil
 	if len(primary.storages) > 0 {
 		p.chosen = append(p.chosen, primary.storages[0])
-		c.Targets = append(c.Targets, primary.storages[0].ToCommandTarget())
+		cmd.Targets = append(cmd.Targets, primary.storages[0].ToCommandTarget())
 	}
 	for _, s := range p.chooseTargets(want - 1) {
-		c.Targets = append(c.Targets, s.ToCommandTarget())
+		cmd.Targets = append(cmd.Targets, s.ToCommandTarget())
 	}
 }
 

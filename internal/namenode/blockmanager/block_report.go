@@ -25,29 +25,29 @@ const maxReportParts = 1 << 16
 // BeginFullReportPart starts one part of a full block report; ProcessFullReportBatch calls and
 // EndFullReportPart must follow. It returns dfs.UnregisteredDataNode for an unknown DataNode. A
 // storage's full and incremental reports never overlap.
-func (m *Manager) BeginFullReportPart(p ReportPart) error {
-	if p.Parts < 1 || p.Parts > maxReportParts || p.Part < 0 || p.Part >= p.Parts {
-		return dfs.Errorf(dfs.IllegalArgument, "block report part %d of %d", p.Part, p.Parts)
+func (m *Manager) BeginFullReportPart(part ReportPart) error {
+	if part.Parts < 1 || part.Parts > maxReportParts || part.Part < 0 || part.Part >= part.Parts {
+		return dfs.Errorf(dfs.IllegalArgument, "block report part %d of %d", part.Part, part.Parts)
 	}
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s, err := m.registry.storageForBlockReport(p.Node, p.Storage)
+	s, err := m.registry.storageForBlockReport(part.Node, part.Storage)
 	if err != nil {
 		return err
 	}
 	s.node.requests.since = m.now
 
-	r := &s.fullReport
-	continuesReport := r.inProgress && r.id == p.ID && r.parts == p.Parts
+	report := &s.fullReport
+	continuesReport := report.inProgress && report.id == part.ID && report.parts == part.Parts
 	if !continuesReport {
-		s.markAllReplicasUnreported(p)
+		s.markAllReplicasUnreported(part)
 		m.stopRemovingUnreportedReplicas(s)
 		// Forget the storage's replicas with IDs that this namespace never issued. The new block
 		// report will list them again.
 		m.foreign.clearStorage(s)
 		m.longer.clearStorage(s)
-		r.answered = max(r.answered, p.Request)
+		report.answered = max(report.answered, part.Request)
 	}
 	return nil
 }
@@ -55,22 +55,22 @@ func (m *Manager) BeginFullReportPart(p ReportPart) error {
 // markAllReplicasUnreported begins a storage's full block report. It advances the storage's report
 // counter (its epoch), so that every replica counts as unlisted until the report names it. If
 // interrupted reports have used up all counter values, the current value is reused.
-func (s *storage) markAllReplicasUnreported(p ReportPart) {
-	r := &s.fullReport
-	if r.unconfirmed == 0 {
-		r.earlier = 0
+func (s *storage) markAllReplicasUnreported(part ReportPart) {
+	report := &s.fullReport
+	if report.unconfirmed == 0 {
+		report.earlier = 0
 	}
-	if r.earlier < epochs-1 {
-		r.earlier++
-		r.epoch += epochStep // the report counter may overflow: it is meant to wrap around
-		r.unconfirmed = s.blocks
+	if report.earlier < epochs-1 {
+		report.earlier++
+		report.epoch += epochStep // the report counter may overflow: it is meant to wrap around
+		report.unconfirmed = s.blocks
 	}
 
-	r.id = p.ID
-	r.inProgress = true
-	r.parts = p.Parts
-	r.partsLeft = p.Parts
-	r.seen = make([]uint64, (p.Parts+63)/64)
+	report.id = part.ID
+	report.inProgress = true
+	report.parts = part.Parts
+	report.partsLeft = part.Parts
+	report.seen = make([]uint64, (part.Parts+63)/64)
 }
 
 // stopRemovingUnreportedReplicas stops removing the replicas that s's last block report omitted.
@@ -83,23 +83,25 @@ func (m *Manager) stopRemovingUnreportedReplicas(s *storage) {
 
 // ProcessFullReportBatch processes a batch of replicas from a full block report, after
 // BeginFullReportPart. Batches of about 1000 keep the lock hold time short.
-func (m *Manager) ProcessFullReportBatch(now time.Time, p ReportPart, replicas []protocol.Replica) error {
+func (m *Manager) ProcessFullReportBatch(now time.Time, part ReportPart, replicas []protocol.Replica) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	s, err := m.registry.storageForBlockReport(p.Node, p.Storage)
+
+	s, err := m.registry.storageForBlockReport(part.Node, part.Storage)
 	if err != nil {
 		return err
 	}
-	if !s.fullReport.inProgress || s.fullReport.id != p.ID {
-		return dfs.Errorf(dfs.IllegalArgument, "block report %d of volume %s has not begun", p.ID, p.Storage)
+	if !s.fullReport.inProgress || s.fullReport.id != part.ID {
+		return dfs.Errorf(dfs.IllegalArgument, "block report %d of volume %s has not begun",
+			part.ID, part.Storage)
 	}
 
 	var records [PrefetchBatchSize]*blockRecord
 	for batch := range slices.Chunk(replicas, PrefetchBatchSize) {
 		// In loops of their own, the cache misses of the lookups overlap.
-		if w, ok := m.src.Source.(Prefetcher); ok {
-			runtime.KeepAlive(w.PrefetchBlocks(batch))
+		if prefetcher, ok := m.src.Source.(Prefetcher); ok {
+			runtime.KeepAlive(prefetcher.PrefetchBlocks(batch))
 		}
 		for i := range batch {
 			records[i] = m.replicas.lookupRecord(batch[i].Block.ID)
@@ -121,28 +123,30 @@ func (m *Manager) ProcessFullReportBatch(now time.Time, p ReportPart, replicas [
 
 // EndFullReportPart ends one part of a full block report and reports whether all parts have
 // arrived. If so, later calls to Tick remove the replicas that the report did not list.
-func (m *Manager) EndFullReportPart(now time.Time, p ReportPart) (bool, error) {
+func (m *Manager) EndFullReportPart(now time.Time, part ReportPart) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	s, err := m.registry.storageForBlockReport(p.Node, p.Storage)
+
+	s, err := m.registry.storageForBlockReport(part.Node, part.Storage)
 	if err != nil {
 		return false, err
 	}
 
-	r := &s.fullReport
-	if !r.inProgress || r.id != p.ID || p.Part < 0 || p.Part >= r.parts {
+	report := &s.fullReport
+	if !report.inProgress || report.id != part.ID || part.Part < 0 || part.Part >= report.parts {
 		return false, nil // this part does not belong to a block report in progress
 	}
 
-	w, bit := p.Part/64, uint64(1)<<(p.Part%64)
-	if r.seen[w]&bit == 0 {
-		r.seen[w] |= bit
-		r.partsLeft--
+	word, bit := part.Part/64, uint64(1)<<(part.Part%64)
+	if report.seen[word]&bit == 0 {
+		report.seen[word] |= bit
+		report.partsLeft--
 	}
-	if r.partsLeft > 0 {
+	if report.partsLeft > 0 {
 		return false, nil
 	}
+
 	m.finishFullReport(now, s)
 	return true, nil
 }
@@ -155,12 +159,12 @@ func (m *Manager) finishFullReport(now time.Time, s *storage) {
 	s.FullyReported = true
 
 	for id := range s.open.all {
-		o := m.open[id]
-		if p := o.findReplica(s); p.reported && p.lastReportID != s.fullReport.id {
-			if p.target {
-				*p = openReplica{storage: s, target: true, missing: true}
+		open := m.open[id]
+		if replica := open.findReplica(s); replica.reported && replica.lastReportID != s.fullReport.id {
+			if replica.target {
+				*replica = openReplica{storage: s, target: true, missing: true}
 			} else {
-				o.removeReplica(s)
+				open.removeReplica(s)
 			}
 		}
 	}
@@ -179,9 +183,9 @@ func (m *Manager) finishFullReport(now time.Time, s *storage) {
 // Excess replicas are chosen only on storages that have reported, so n's blocks are evaluated when
 // the flag is cleared.
 func (m *Manager) updateAwaitingBlockReportFlag(n *node) {
-	was := n.Reporting
+	wasReporting := n.Reporting
 	n.Reporting = slices.ContainsFunc(n.storages, func(s *storage) bool { return !s.FullyReported })
-	if was && !n.Reporting && n.Alive {
+	if wasReporting && !n.Reporting && n.Alive {
 		m.scanBlocksAffectedByNode(n)
 	}
 }
@@ -191,26 +195,26 @@ func (m *Manager) updateAwaitingBlockReportFlag(n *node) {
 const fullReportTimeout = 20
 
 // takeFullReportRequest returns the command with which the response to n's heartbeat must ask for a
-// full block report, if any, and counts it as sent. During its startup, the active NameNode asks only
-// for overdue reports. A report is overdue if n may not know that it owes one, for example because the
-// request was lost.
+// full block report, if any, and counts it as sent. During its startup, the active NameNode asks
+// only for overdue reports. A report is overdue if n may not know that it owes one, for example
+// because the request was lost.
 func (m *Manager) takeFullReportRequest(n *node) (protocol.Command, bool) {
-	r := &n.requests
-	timeout := fullReportTimeout * m.cfg.Liveness.Heartbeat << r.reminders
+	requests := &n.requests
+	timeout := fullReportTimeout * m.cfg.Liveness.Heartbeat << requests.reminders
 	if n.IsHadoop {
 		timeout *= 10 // it may have dfs.blockreport.initialDelay, and would have to register again
 	}
 
 	switch {
-	case r.wanted > r.sent && (m.standby.enabled || !m.startup):
-	case m.now.Sub(r.since) > timeout:
-		r.reminders++
+	case requests.wanted > requests.sent && (m.standby.enabled || !m.startup):
+	case m.now.Sub(requests.since) > timeout:
+		requests.reminders++
 	default:
 		return protocol.Command{}, false
 	}
 
-	r.sent, r.since = r.wanted, m.now
-	return protocol.Command{Kind: protocol.CmdReport, NewLength: -1, Value: int64(r.sent)}, true
+	requests.sent, requests.since = requests.wanted, m.now
+	return protocol.Command{Kind: protocol.CmdReport, NewLength: -1, Value: int64(requests.sent)}, true
 }
 
 // reportKind identifies the source of a replica report, which determines how current it is.
@@ -235,13 +239,16 @@ const (
 //	                       has an issued ID                        block was deleted: invalidated
 //	open or reserved       any                                     joins the pipeline's replicas
 //	complete               finalized, same genstamp and length     live
-//	                       older, or of another length             stale: invalidated once enough are live
+//	                       older, or of another length             stale: invalidated once enough
+//	                                                               are live
 func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind) {
 	m.processReplicaWithRecord(s, b, state, kind, nil)
 }
 
-// processReplicaWithRecord implements processReportedReplica. r is the block's record, or nil.
-func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind, r *blockRecord) {
+// processReplicaWithRecord implements processReportedReplica. record is the block's, or nil.
+func (m *Manager) processReplicaWithRecord(
+	s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind, record *blockRecord,
+) {
 	if kind == incrementalReport && state != dfs.ReplicaFinalized {
 		known, ok := m.foreign.byStorage[s][b.ID]
 		if ok && known.State == dfs.ReplicaFinalized && known.Block.GenStamp >= b.GenStamp {
@@ -254,9 +261,12 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 	if b.ID.IsStriped() {
 		src = &m.src
 	}
-	f, ok := src.Block(b.ID)
+	meta, ok := src.Block(b.ID)
 	if !ok && m.reserved[b.ID] != nil {
-		f = protocol.BlockMeta{GenStamp: m.reserved[b.ID].Block.GenStamp, State: protocol.BlockUnderConstruction}
+		meta = protocol.BlockMeta{
+			GenStamp: m.reserved[b.ID].Block.GenStamp,
+			State:    protocol.BlockUnderConstruction,
+		}
 		ok = true
 	}
 
@@ -266,114 +276,120 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 		}
 		return
 	}
-	if b.GenStamp != f.GenStamp && !m.src.IsGenStampAllocated(b.GenStamp) {
+	if b.GenStamp != meta.GenStamp && !m.src.IsGenStampAllocated(b.GenStamp) {
 		m.foreign.add(s, b, state)
 		return
 	}
 	if state == dfs.ReplicaTemporary {
 		return // a temporary replica is a transfer in progress
 	}
+
 	if m.foreign.count > 0 && m.foreign.byStorage[s][b.ID].Block.GenStamp <= b.GenStamp {
 		m.foreign.remove(s, b.ID) // a deferred report must not be replayed after this one
 	}
 
 	// A recovery that was never committed leaves a replica with a newer generation stamp.
-	current := b.GenStamp == f.GenStamp
-	isExactMatch := current && state == dfs.ReplicaFinalized && b.Length == f.Length
-	isMismatched := b.GenStamp < f.GenStamp || (f.State == protocol.BlockCompleted && !isExactMatch)
+	isCurrent := b.GenStamp == meta.GenStamp
+	isExactMatch := isCurrent && state == dfs.ReplicaFinalized && b.Length == meta.Length
+	isMismatched := b.GenStamp < meta.GenStamp || (meta.State == protocol.BlockCompleted && !isExactMatch)
 	if isMismatched && m.keepIfLonger(s, b, state, kind) {
 		return
 	}
-	if f.State != protocol.BlockCompleted {
-		m.processOpenBlockReplicaReport(s, b, state, f, kind)
+	if meta.State != protocol.BlockCompleted {
+		m.processOpenBlockReplicaReport(s, b, state, meta, kind)
 		return
 	}
 
-	if r == nil {
-		r = m.replicas.getOrCreateRecord(b.ID)
+	if record == nil {
+		record = m.replicas.getOrCreateRecord(b.ID)
 	}
-	m.ensureBlockCompleted(b.ID, r, &f)
-	if f.Group != 0 {
-		m.updateParityGroupMembershipFlags(b.ID, r, f)
+
+	m.ensureBlockCompleted(b.ID, record, &meta)
+	if meta.Group != 0 {
+		m.updateParityGroupMembershipFlags(b.ID, record, meta)
 	}
 
 	if isExactMatch {
-		m.processUpToDateFinalizedReplica(s, b, r, &f, kind)
-		m.replicas.freeRecordIfEmpty(b.ID, r)
+		m.processUpToDateFinalizedReplica(s, b, record, &meta, kind)
+		m.replicas.freeRecordIfEmpty(b.ID, record)
 		return
 	}
 
-	sl := m.replicas.findReplicaSlot(r, s.num)
+	slot := m.replicas.findReplicaSlot(record, s.num)
 	mayBeLateRBW := state == dfs.ReplicaRBW && kind != fullBlockReport
 	switch {
-	case current && (state == dfs.ReplicaRBW || state == dfs.ReplicaRUR) && sl == nil:
-		m.trackUnfinishedReplica(s, b, state, r)
-	case sl != nil && *sl&slotCorrupt != 0:
+	case isCurrent && (state == dfs.ReplicaRBW || state == dfs.ReplicaRUR) && slot == nil:
+		m.trackUnfinishedReplica(s, b, state, record)
+	case slot != nil && *slot&slotCorrupt != 0:
 		// The corrupt replica may have a new generation stamp.
-		m.processMismatchedReplica(s, b, state, r, f, kind)
-	case current && (state == dfs.ReplicaRUR || mayBeLateRBW):
+		m.processMismatchedReplica(s, b, state, record, meta, kind)
+	case isCurrent && (state == dfs.ReplicaRUR || mayBeLateRBW):
 		// The replica stays valid despite a late RBW report or a running recovery.
-		m.markReplicaReported(sl, s)
-		m.standby.deferIfReopened(s, b, state, dfs.Block{GenStamp: f.GenStamp, Length: f.Length})
+		m.markReplicaReported(slot, s)
+		m.standby.deferIfReopened(s, b, state, dfs.Block{GenStamp: meta.GenStamp, Length: meta.Length})
 	default:
-		m.processMismatchedReplica(s, b, state, r, f, kind)
+		m.processMismatchedReplica(s, b, state, record, meta, kind)
 	}
 	m.replicas.freeBlockRecordIfEmpty(b.ID)
 }
 
 // ensureBlockCompleted marks a block as complete in the Manager once it is complete in the
 // namespace. A block report can arrive before the call to BlockCompleted.
-func (m *Manager) ensureBlockCompleted(id dfs.BlockID, r *blockRecord, f *protocol.BlockMeta) {
-	if r.flags&flagOpen != 0 && !m.open[id].complete {
-		m.completeBlock(dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length})
+func (m *Manager) ensureBlockCompleted(id dfs.BlockID, record *blockRecord, meta *protocol.BlockMeta) {
+	if record.flags&flagOpen != 0 && !m.open[id].complete {
+		m.completeBlock(dfs.Block{ID: id, GenStamp: meta.GenStamp, Length: meta.Length})
 	}
 }
 
 // processUpToDateFinalizedReplica processes a finalized replica with the right generation stamp and
 // length.
-func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *blockRecord, f *protocol.BlockMeta, kind reportKind) {
-	sl := m.replicas.findReplicaSlot(r, s.num)
-	if sl == nil {
-		m.addNewReplica(b.ID, r, s)
+func (m *Manager) processUpToDateFinalizedReplica(
+	s *storage, b dfs.Block, record *blockRecord, meta *protocol.BlockMeta, kind reportKind,
+) {
+	slot := m.replicas.findReplicaSlot(record, s.num)
+	if slot == nil {
+		m.addNewReplica(b.ID, record, s)
 		if kind == incrementalReport {
-			m.markReplicaVerified(r, s)
+			m.markReplicaVerified(record, s)
 		}
-		if m.startup && r.flags&(flagOpen|flagRepair) == 0 {
+		if m.startup && record.flags&(flagOpen|flagRepair) == 0 {
 			return
 		}
 
-		m.stopAwaitingReplica(b.ID, r, s)
-		deleteFrom := m.markRepairTargetDone(b.ID, r, s)
+		m.stopAwaitingReplica(b.ID, record, s)
+		deleteFrom := m.markRepairTargetDone(b.ID, record, s)
 		// A block in a parity group or block group is evaluated with its whole group instead.
 		// Excess replicas are chosen by the scan that follows a storage's first block report.
-		needsRepair := r.flags&(flagPriority|flagWait) != 0
-		if !m.startup && r.flags&flagGroup == 0 && (s.FullyReported || needsRepair) {
-			m.evaluateCompleteBlock(b.ID, r, f)
+		needsRepair := record.flags&(flagPriority|flagWait) != 0
+		if !m.startup && record.flags&flagGroup == 0 && (s.FullyReported || needsRepair) {
+			m.evaluateCompleteBlock(b.ID, record, meta)
 		}
+
 		if deleteFrom != nil {
 			m.applyBalancerDeleteHint(b.ID, deleteFrom.ID.UUID)
 		}
 		return
 	}
 
-	m.markReplicaReported(sl, s)
+	m.markReplicaReported(slot, s)
 	if !s.FullyReported { // this is the storage's first block report since its DataNode registered
-		*sl &^= slotVerified
+		*slot &^= slotVerified
 		if bad, _ := m.replicas.findCorruptReplica(b.ID, s); bad.refuted {
 			m.scheduleMarkCorrupt(s.node, b) // the DataNode may have missed the mark-corrupt command
 		}
 	}
-	if *sl&slotSent != 0 {
-		m.requeueDeletion(b.ID, sl)
+
+	if *slot&slotSent != 0 {
+		m.requeueDeletion(b.ID, slot)
 	}
 
-	if r.flags&flagCorrupt == 0 {
+	if record.flags&flagCorrupt == 0 {
 		return
 	}
 	switch bad, ok := m.replicas.findCorruptReplica(b.ID, s); {
 	case ok && bad.stale:
 		// An up-to-date replica has replaced the stale one, so it is no longer corrupt.
-		m.markReplicaHealthy(b.ID, r, sl)
+		m.markReplicaHealthy(b.ID, record, slot)
 		m.evaluateBlockRedundancy(b.ID)
 	case !ok || bad.refuted || s.node.IsHadoop || m.grouped.inPlace[b.ID] == s:
 		// There is nothing to verify, or no use in it: checksums cannot clear a refuted replica, a
@@ -389,16 +405,19 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 
 // processMismatchedReplica processes a replica of a complete block that has another generation
 // stamp or length, or that was being written when its DataNode stopped.
-func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.ReplicaState, r *blockRecord, f protocol.BlockMeta, kind reportKind) {
+func (m *Manager) processMismatchedReplica(
+	s *storage, b dfs.Block, state dfs.ReplicaState,
+	record *blockRecord, meta protocol.BlockMeta, kind reportKind,
+) {
 	bad := corruptReplica{storage: s, genStamp: b.GenStamp, stale: true}
-	sl := m.replicas.findReplicaSlot(r, s.num)
-	isKnownHealthy := sl != nil && *sl&slotCorrupt == 0
-	isOlder := b.GenStamp < f.GenStamp
+	slot := m.replicas.findReplicaSlot(record, s.num)
+	isKnownHealthy := slot != nil && *slot&slotCorrupt == 0
+	isOlder := b.GenStamp < meta.GenStamp
 
-	late := kind != fullBlockReport && isOlder && state != dfs.ReplicaFinalized
-	if late && isKnownHealthy {
+	isLate := kind != fullBlockReport && isOlder && state != dfs.ReplicaFinalized
+	if isLate && isKnownHealthy {
 		// The storage is known to have a healthy replica, so ignore this delayed, outdated report.
-		m.markReplicaReported(sl, s)
+		m.markReplicaReported(slot, s)
 		return
 	}
 	if m.standby.enabled && kind == incrementalReport && isOlder && isKnownHealthy {
@@ -407,10 +426,10 @@ func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.Re
 		s.node.requestFullReport()
 	}
 
-	if sl != nil && *sl&slotSent != 0 {
-		m.requeueDeletion(b.ID, sl)
+	if slot != nil && *slot&slotSent != 0 {
+		m.requeueDeletion(b.ID, slot)
 	}
-	if state == dfs.ReplicaRBW && isOlder && r.flags&flagOpen != 0 {
+	if state == dfs.ReplicaRBW && isOlder && record.flags&flagOpen != 0 {
 		if p := m.open[b.ID].findReplica(s); p != nil && p.target {
 			// This DataNode is in the write pipeline and will soon report the newer generation
 			// stamp.
@@ -419,10 +438,10 @@ func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.Re
 	}
 
 	if state == dfs.ReplicaFinalized {
-		m.standby.deferIfAppended(s, b, dfs.Block{ID: b.ID, GenStamp: f.GenStamp, Length: f.Length})
+		m.standby.deferIfAppended(s, b, dfs.Block{ID: b.ID, GenStamp: meta.GenStamp, Length: meta.Length})
 	}
-	m.stopAwaitingReplica(b.ID, r, s)
-	m.addCorruptReplica(b.ID, r, bad)
+	m.stopAwaitingReplica(b.ID, record, s)
+	m.addCorruptReplica(b.ID, record, bad)
 	m.evaluateBlockRedundancy(b.ID)
 }
 
@@ -465,39 +484,39 @@ func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []
 		return err
 	}
 
-	for _, e := range events {
-		if e.Kind == protocol.EventNotCopied {
-			m.processTransferFailure(n, e.Block.ID, e.Storage)
+	for _, event := range events {
+		if event.Kind == protocol.EventNotCopied {
+			m.processTransferFailure(n, event.Block.ID, event.Storage)
 			continue
 		}
-		s := n.storageByUUID(e.Storage)
+		s := n.storageByUUID(event.Storage)
 		if s == nil {
-			m.processReplicaOnUnknownStorage(n, e)
+			m.processReplicaOnUnknownStorage(n, event)
 			continue
 		}
 
-		if e.Kind == protocol.EventReceiving || e.Kind == protocol.EventReceived {
+		if event.Kind == protocol.EventReceiving || event.Kind == protocol.EventReceived {
 			m.resumeLeavingService(n)
 		}
-		switch e.Kind {
+		switch event.Kind {
 		case protocol.EventReceiving:
-			m.processReportedReplica(s, e.Block, dfs.ReplicaRBW, incrementalReport)
+			m.processReportedReplica(s, event.Block, dfs.ReplicaRBW, incrementalReport)
 		case protocol.EventReceived:
-			m.standby.clearCorruptMarkOfReplacedReplica(s, e.Block)
-			m.processReportedReplica(s, e.Block, dfs.ReplicaFinalized, incrementalReport)
-			m.forgetDuplicateReplicasOnNode(s, e.Block.ID)
-			if e.DeleteHint != "" {
-				m.applyBalancerDeleteHint(e.Block.ID, e.DeleteHint)
+			m.standby.clearCorruptMarkOfReplacedReplica(s, event.Block)
+			m.processReportedReplica(s, event.Block, dfs.ReplicaFinalized, incrementalReport)
+			m.forgetDuplicateReplicasOnNode(s, event.Block.ID)
+			if event.DeleteHint != "" {
+				m.applyBalancerDeleteHint(event.Block.ID, event.DeleteHint)
 			}
 		case protocol.EventFinalized:
-			m.processReportedReplica(s, e.Block, dfs.ReplicaFinalized, deferredReport)
-			m.forgetDuplicateReplicasOnNode(s, e.Block.ID)
+			m.processReportedReplica(s, event.Block, dfs.ReplicaFinalized, deferredReport)
+			m.forgetDuplicateReplicasOnNode(s, event.Block.ID)
 		case protocol.EventCorrupt:
-			m.processCorruptReplica(s, e.Block)
+			m.processCorruptReplica(s, event.Block)
 		case protocol.EventDeleted:
-			m.processDeletedReplica(s, e.Block)
+			m.processDeletedReplica(s, event.Block)
 		case protocol.EventVerified:
-			m.processVerifiedReplica(s, e.Block)
+			m.processVerifiedReplica(s, event.Block)
 		}
 	}
 	return nil
@@ -506,46 +525,48 @@ func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []
 // processReplicaOnUnknownStorage handles an incremental report entry whose storage is unknown or
 // failed. Such a replica counts only once the storage sends a full block report.
 func (m *Manager) processReplicaOnUnknownStorage(n *node, e protocol.ReplicaEvent) {
-	switch p := m.repairs[e.Block.ID]; {
-	case e.Kind == protocol.EventDeleted && e.Storage == "": // the DataNode has no replica on any storage
+	switch repair := m.repairs[e.Block.ID]; {
+	case e.Kind == protocol.EventDeleted && e.Storage == "":
+		// The DataNode has no replica on any storage.
 		for _, s := range n.storages {
 			m.processDeletedReplica(s, e.Block)
 		}
-	case e.Kind == protocol.EventReceived && p != nil: // the target storage failed right after receiving the replica
-		m.removeRepairTargets(p, func(t *storage) bool { return t.node == n })
+	case e.Kind == protocol.EventReceived && repair != nil:
+		// The target storage failed right after receiving the replica.
+		m.removeRepairTargets(repair, func(t *storage) bool { return t.node == n })
 	}
 }
 
 // clearCorruptMarkOfReplacedReplica lets a standby mark a corrupt replica as healthy once its
 // storage reports a replacement. The leader does so in processReconstructionResult, or when it is
 // deposed before that.
-func (ss *standbyState) clearCorruptMarkOfReplacedReplica(s *storage, r dfs.Block) {
+func (ss *standbyState) clearCorruptMarkOfReplacedReplica(s *storage, b dfs.Block) {
 	m := ss.m
-	for i, bad := range m.replicas.corrupt[r.ID] {
+	for i, bad := range m.replicas.corrupt[b.ID] {
 		if bad.storage == s {
-			m.replicas.corrupt[r.ID][i].replaced = true
+			m.replicas.corrupt[b.ID][i].replaced = true
 		}
 	}
 
-	record := m.replicas.lookupRecord(r.ID)
-	sl := m.replicas.findReplicaSlot(record, s.num)
-	if ss.enabled && sl != nil && *sl&slotCorrupt != 0 {
-		m.markReplicaHealthy(r.ID, record, sl)
+	record := m.replicas.lookupRecord(b.ID)
+	slot := m.replicas.findReplicaSlot(record, s.num)
+	if ss.enabled && slot != nil && *slot&slotCorrupt != 0 {
+		m.markReplicaHealthy(b.ID, record, slot)
 	}
 }
 
 // forgetDuplicateReplicasOnNode forgets a block's replicas on the DataNode's other storages once s
 // has a healthy one, as some DataNodes move a replica without reporting the deletion.
 func (m *Manager) forgetDuplicateReplicasOnNode(s *storage, id dfs.BlockID) {
-	r := m.replicas.lookupRecord(id)
-	if sl := m.replicas.findReplicaSlot(r, s.num); sl == nil || *sl&slotCorrupt != 0 {
+	record := m.replicas.lookupRecord(id)
+	if slot := m.replicas.findReplicaSlot(record, s.num); slot == nil || *slot&slotCorrupt != 0 {
 		return
 	}
 
 	changed := false
-	for _, o := range s.node.storages {
-		if sl := m.replicas.findReplicaSlot(r, o.num); o != s && sl != nil {
-			m.removeReplica(id, r, sl)
+	for _, other := range s.node.storages {
+		if slot := m.replicas.findReplicaSlot(record, other.num); other != s && slot != nil {
+			m.removeReplica(id, record, slot)
 			changed = true
 		}
 	}
@@ -561,24 +582,24 @@ func (m *Manager) processDeletedReplica(s *storage, b dfs.Block) {
 	m.longer.remove(s, b.ID)
 	m.removePendingOperation(m.pending.find(protocol.CmdVerify, s.node, b.ID))
 
-	r := m.replicas.lookupRecord(b.ID)
-	if r == nil {
+	record := m.replicas.lookupRecord(b.ID)
+	if record == nil {
 		return
 	}
-	if r.flags&flagOpen != 0 {
-		o := m.open[b.ID]
-		p := o.findReplica(s)
-		if p != nil && p.reported && (b.GenStamp == 0 || b.GenStamp >= p.genStamp) {
-			o.removeReplica(s)
+	if record.flags&flagOpen != 0 {
+		open := m.open[b.ID]
+		replica := open.findReplica(s)
+		if replica != nil && replica.reported && (b.GenStamp == 0 || b.GenStamp >= replica.genStamp) {
+			open.removeReplica(s)
 		}
 	}
 
-	sl := m.replicas.findReplicaSlot(r, s.num)
-	if sl == nil {
+	slot := m.replicas.findReplicaSlot(record, s.num)
+	if slot == nil {
 		return
 	}
-	if f, ok := m.src.Block(b.ID); ok && b.GenStamp != 0 {
-		genStamp := f.GenStamp
+	if meta, ok := m.src.Block(b.ID); ok && b.GenStamp != 0 {
+		genStamp := meta.GenStamp
 		if bad, isBad := m.replicas.findCorruptReplica(b.ID, s); isBad {
 			genStamp = bad.genStamp
 		}
@@ -587,7 +608,7 @@ func (m *Manager) processDeletedReplica(s *storage, b dfs.Block) {
 		}
 	}
 
-	m.removeReplica(b.ID, r, sl)
+	m.removeReplica(b.ID, record, slot)
 	m.evaluateBlockRedundancy(b.ID)
 	m.replicas.freeBlockRecordIfEmpty(b.ID)
 }

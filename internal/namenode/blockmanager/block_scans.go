@@ -14,7 +14,8 @@ import (
 // only the blocks that the event can affect:
 //
 //	a storage is lost, or its report omits replicas    that storage's replicas are removed
-//	a DataNode has reported, or changes its state      that DataNode's blocks and their groups are evaluated
+//	a DataNode has reported, or changes its state      that DataNode's blocks and their groups are
+//	                                                   evaluated
 //	startup ends, or the choice of targets changes     all blocks are evaluated
 //
 // A running evaluation is never reset, because frequent events could then keep it from finishing.
@@ -70,6 +71,7 @@ func (m *Manager) continueScans() bool {
 	if m.startup {
 		return len(m.sweep.removal.storages) > 0
 	}
+
 	for budget := batchsize.Limit(evaluateBudget); budget > 0 && m.sweep.nodes.Len() > 0; {
 		budget -= m.evaluateNextBlockOfNode(m.sweep.nodes.Peek())
 	}
@@ -83,14 +85,15 @@ func (m *Manager) continueScans() bool {
 func (m *Manager) evaluateInScan(id dfs.BlockID) (effort int) {
 	m.sweep.scanned++
 	m.evaluateBlockRedundancy(id)
-	r := m.replicas.lookupRecord(id)
-	if r == nil {
+
+	record := m.replicas.lookupRecord(id)
+	if record == nil {
 		return 1
 	}
-	if r.flags&flagGroup != 0 {
+	if record.flags&flagGroup != 0 {
 		return groupEffort
 	}
-	m.replicas.freeRecordIfEmpty(id, r)
+	m.replicas.freeRecordIfEmpty(id, record)
 	return 1
 }
 
@@ -102,10 +105,10 @@ func (m *Manager) startReplicaRemoval(s *storage) {
 }
 
 func (m *Manager) removeNextLostReplica() (effort int) {
-	c := &m.sweep.removal
-	if s := c.storages[0]; !s.Lost && !s.fullReport.sweeping {
-		*c = replicaCursor{storages: c.storages[1:]}
-	} else if id := c.next(); id != 0 && m.removeLostAndUnreportedReplicas(id) {
+	cursor := &m.sweep.removal
+	if s := cursor.storages[0]; !s.Lost && !s.fullReport.sweeping {
+		*cursor = replicaCursor{storages: cursor.storages[1:]}
+	} else if id := cursor.next(); id != 0 && m.removeLostAndUnreportedReplicas(id) {
 		return m.evaluateInScan(id)
 	}
 	return 1
@@ -114,12 +117,12 @@ func (m *Manager) removeNextLostReplica() (effort int) {
 // removeLostAndUnreportedReplicas removes a block's lost and unreported replicas and reports
 // whether there were any.
 func (m *Manager) removeLostAndUnreportedReplicas(id dfs.BlockID) (changed bool) {
-	r := m.replicas.lookupRecord(id)
+	record := m.replicas.lookupRecord(id)
 	var buf slotBuffer
-	for _, c := range m.replicas.appendReplicaSlots(buf[:0], r) {
-		s := m.replicas.storageOfReplica(c)
-		if s.Lost || (s.fullReport.sweeping && c&slotEpoch != s.fullReport.epoch) {
-			m.removeReplica(id, r, m.replicas.findReplicaSlot(r, c&slotStorage))
+	for _, slot := range m.replicas.appendReplicaSlots(buf[:0], record) {
+		s := m.replicas.storageOfReplica(slot)
+		if s.Lost || (s.fullReport.sweeping && slot&slotEpoch != s.fullReport.epoch) {
+			m.removeReplica(id, record, m.replicas.findReplicaSlot(record, slot&slotStorage))
 			changed = true
 		}
 	}
@@ -128,23 +131,24 @@ func (m *Manager) removeLostAndUnreportedReplicas(id dfs.BlockID) (changed bool)
 
 // startRedundancyScan has Tick evaluate all blocks.
 func (m *Manager) startRedundancyScan() {
-	w := &m.sweep
-	w.isResized = false
-	if w.cursor > 0 {
-		w.again = true
+	sweep := &m.sweep
+	sweep.isResized = false
+	if sweep.cursor > 0 {
+		sweep.again = true
 		return
 	}
-	w.evaluateEnd = uint64(m.src.LastBlock()) + 1
+	sweep.evaluateEnd = uint64(m.src.LastBlock()) + 1
 }
 
 func (m *Manager) evaluateNextBlock() (effort int) {
-	w := &m.sweep
-	if id := m.advanceCursor(&w.cursor); id != 0 && w.cursor <= w.evaluateEnd {
+	sweep := &m.sweep
+	if id := m.advanceCursor(&sweep.cursor); id != 0 && sweep.cursor <= sweep.evaluateEnd {
 		return m.evaluateInScan(id)
 	}
-	w.cursor, w.evaluateEnd = 0, 0
-	if w.again {
-		w.again = false
+
+	sweep.cursor, sweep.evaluateEnd = 0, 0
+	if sweep.again {
+		sweep.again = false
 		m.startRedundancyScan()
 	}
 	m.scanLeavingNodes()
@@ -155,12 +159,13 @@ func (m *Manager) evaluateNextBlock() (effort int) {
 // end, and moves the cursor past it.
 func (m *Manager) advanceCursor(cursor *uint64) dfs.BlockID {
 	from := dfs.BlockID(*cursor)
-	id, r := m.replicas.nextRecord(cursor)
-	if r != nil && id.SequenceNumber() == from {
+	id, record := m.replicas.nextRecord(cursor)
+	if record != nil && id.SequenceNumber() == from {
 		return id
 	}
+
 	next := m.src.NextBlockInUse(from)
-	if next == 0 || (r != nil && next >= id.SequenceNumber()) {
+	if next == 0 || (record != nil && next >= id.SequenceNumber()) {
 		return id
 	}
 	*cursor = uint64(next) + 1
@@ -170,22 +175,25 @@ func (m *Manager) advanceCursor(cursor *uint64) dfs.BlockID {
 // continueSlowSweep does a batch of the slow sweep, if one is due. The first pass begins one
 // Repair.SweepInterval after the first call, because the end of startup has a scan of its own.
 func (m *Manager) continueSlowSweep(now time.Time) {
-	w, interval := &m.sweep.slow, m.cfg.Repair.SweepInterval
-	if w.nextPass.IsZero() {
-		w.nextPass = now.Add(interval)
+	sweep, interval := &m.sweep.slow, m.cfg.Repair.SweepInterval
+	if sweep.nextPass.IsZero() {
+		sweep.nextPass = now.Add(interval)
 	}
-	if interval < 0 || now.Before(w.nextBatch) {
+
+	if interval < 0 || now.Before(sweep.nextBatch) {
 		return
 	}
-	if w.end == 0 && !now.Before(w.nextPass) {
-		w.cursor, w.end, w.nextPass = 0, uint64(m.src.LastBlock())+1, now.Add(interval)
+	if sweep.end == 0 && !now.Before(sweep.nextPass) {
+		sweep.cursor, sweep.end = 0, uint64(m.src.LastBlock())+1
+		sweep.nextPass = now.Add(interval)
 	}
-	for budget := evaluateBudget; budget > 0 && w.end > 0; {
-		w.nextBatch = now.Add(sweepPause)
-		if id := m.advanceCursor(&w.cursor); id != 0 && w.cursor <= w.end {
+
+	for budget := evaluateBudget; budget > 0 && sweep.end > 0; {
+		sweep.nextBatch = now.Add(sweepPause)
+		if id := m.advanceCursor(&sweep.cursor); id != 0 && sweep.cursor <= sweep.end {
 			budget -= m.evaluateInScan(id)
 		} else {
-			w.end = 0
+			sweep.end = 0
 		}
 	}
 }
@@ -233,11 +241,13 @@ func (m *Manager) scanLeavingNodes() {
 func (m *Manager) evaluateNextBlockOfNode(n *node) (effort int) {
 	scan := &n.scan
 	if !scan.running {
-		scan.running, scan.replicaCursor = true, replicaCursor{storages: slices.Clone(n.storages)}
+		scan.running = true
+		scan.replicaCursor = replicaCursor{storages: slices.Clone(n.storages)}
 		// The scan could count replicas that are gone, or that the previous leader is deleting.
 		scan.isNeeded = !n.isLeavingService() || m.sweep.dirtyStorages > 0 ||
-			slices.ContainsFunc(m.registry.live, func(o *node) bool { return o.Unsettled })
+			slices.ContainsFunc(m.registry.live, func(other *node) bool { return other.Unsettled })
 	}
+
 	if id := scan.next(); id != 0 {
 		effort = m.evaluateInScan(id)
 		if effort == groupEffort {
@@ -246,9 +256,11 @@ func (m *Manager) evaluateNextBlockOfNode(n *node) (effort int) {
 		scan.isNeeded = scan.isNeeded || m.dependsOnNode(id, n)
 		return effort
 	}
+
 	m.sweep.nodes.Pop()
 	finished := *scan
-	if *scan = (nodeScan{}); finished.again {
+	*scan = nodeScan{}
+	if finished.again {
 		m.queueNodeScan(n)
 	} else if !finished.isNeeded {
 		m.finishLeavingService(n)
@@ -259,25 +271,29 @@ func (m *Manager) evaluateNextBlockOfNode(n *node) (effort int) {
 // dependsOnNode reports whether an evaluated block keeps n from leaving service. A DataNode that is
 // entering maintenance is not held up if the block has MaintenanceMin live replicas elsewhere.
 func (m *Manager) dependsOnNode(id dfs.BlockID, n *node) bool {
-	r := m.replicas.lookupRecord(id)
-	if r == nil {
+	record := m.replicas.lookupRecord(id)
+	if record == nil {
 		return false
 	}
-	if level := r.repairPriority(); (level == planner.PriorityNone || level == planner.PriorityMisreplicated) && r.flags&flagRepair == 0 {
+	level := record.repairPriority()
+	hasRedundancy := level == planner.PriorityNone || level == planner.PriorityMisreplicated
+	if hasRedundancy && record.flags&flagRepair == 0 {
 		return false
 	}
-	s, b := m.loadPlannerBlock(id)
-	if b == nil {
+
+	stripe, block := m.loadPlannerBlock(id)
+	if block == nil {
 		return false
 	}
 
 	// A file may ask for more replicas than there are DataNodes, as MapReduce's job files do. It
 	// has enough once each remaining DataNode has one, unless that is fewer than the default.
-	if s.Tolerance() == 0 && b.Count(planner.Live) >= max(m.cluster.InServiceNodes, m.cfg.DefaultReplication) {
+	if stripe.Tolerance() == 0 &&
+		block.Count(planner.Live) >= max(m.cluster.InServiceNodes, m.cfg.DefaultReplication) {
 		return false
 	}
 
-	enough := s.Tolerance() == 0 && b.Count(planner.Live) >= min(b.Replication, m.cfg.MaintenanceMin)
+	enough := stripe.Tolerance() == 0 && block.Count(planner.Live) >= min(block.Replication, m.cfg.MaintenanceMin)
 	// The stripe may disregard n, whose replica is needed all the same.
 	return slices.ContainsFunc(m.appendReplicas(nil, id), func(r planner.Replica) bool {
 		return r.Node == &n.Node && r.State.IsReadable() && !(enough && r.State == planner.Maintenance)
@@ -291,6 +307,7 @@ func (m *Manager) finishLeavingService(n *node) {
 	if awaitsReports || m.sweep.dirtyStorages > 0 || n.hasOpenBlocks() {
 		return
 	}
+
 	for op := range n.operations {
 		if slices.ContainsFunc(op.targets, func(s *storage) bool { return s.node == n }) {
 			return
@@ -299,6 +316,7 @@ func (m *Manager) finishLeavingService(n *node) {
 	if m.mayNeedLostReplicas(n) {
 		return
 	}
+
 	n.markOutOfService()
 	m.refreshDatanodeInfo(n)
 }
@@ -308,7 +326,8 @@ func (n *node) hasOpenBlocks() bool {
 }
 
 // mayNeedLostReplicas reports whether the replicas that were dropped when n died, or lost a volume,
-// may still be needed. Nothing records which blocks they belong to, so all blocks count, as in HDFS.
+// may still be needed. Nothing records which blocks they belong to, so all blocks
+// count, as in HDFS.
 func (m *Manager) mayNeedLostReplicas(n *node) bool {
 	repairs := m.countRepairs()
 	if n.Alive {
@@ -321,9 +340,9 @@ func (m *Manager) mayNeedLostReplicas(n *node) bool {
 	}
 
 	// The counts leave out the blocks under construction.
-	for _, o := range m.open {
-		for _, p := range o.replicas {
-			if p.storage.node == n {
+	for _, open := range m.open {
+		for _, replica := range open.replicas {
+			if replica.storage.node == n {
 				return true
 			}
 		}

@@ -35,6 +35,7 @@ func (s *blockSet) search(id dfs.BlockID) (run, at int, found bool) {
 	if run < 0 {
 		return run, 0, false
 	}
+
 	r := &s.runs[run]
 	if id > r.idAt(len(r.low)-1) { // IDs often arrive in order
 		return run, len(r.low), false
@@ -50,24 +51,31 @@ func (s *blockSet) add(id dfs.BlockID) {
 	if found {
 		return
 	}
+
+	// If the run has another high half, the ID goes to the front of the next run, or of a new one.
 	if run < 0 || s.runs[run].first&^lowHalf != id&^lowHalf {
-		if run++; run < len(s.runs) && s.runs[run].first&^lowHalf == id&^lowHalf {
+		run++
+		if run < len(s.runs) && s.runs[run].first&^lowHalf == id&^lowHalf {
 			s.runs[run].first = id &^ lowHalf
 		} else {
 			s.runs = slices.Insert(s.runs, run, idRun{first: id &^ lowHalf})
 		}
 		at = 0
 	}
+
 	if run == len(s.runs)-1 && at == maxRunLength {
 		// IDs that arrive in order fill one run after another, which needs no copying.
 		s.runs = append(s.runs, idRun{id, append(make([]uint32, 0, maxRunLength), uint32(id))})
 		return
 	}
+
 	r := &s.runs[run]
 	if len(r.low) == cap(r.low) {
 		r.low = append(make([]uint32, 0, len(r.low)+len(r.low)/4+4), r.low...)
 	}
-	if r.low = slices.Insert(r.low, at, uint32(id)); len(r.low) > maxRunLength {
+	r.low = slices.Insert(r.low, at, uint32(id))
+
+	if len(r.low) > maxRunLength {
 		half := len(r.low) / 2
 		upper := idRun{r.idAt(half), slices.Clone(r.low[half:])}
 		r.low = slices.Clone(r.low[:half])
@@ -80,8 +88,10 @@ func (s *blockSet) remove(id dfs.BlockID) {
 	if !found {
 		return
 	}
+
 	r := &s.runs[run]
-	switch r.low = slices.Delete(r.low, at, at+1); {
+	r.low = slices.Delete(r.low, at, at+1)
+	switch {
 	case len(r.low) == 0:
 		s.runs = slices.Delete(s.runs, run, run+1)
 	case len(r.low) < cap(r.low)/2 && cap(r.low) > 16:
@@ -95,6 +105,7 @@ func (s *blockSet) next(after dfs.BlockID) dfs.BlockID {
 	if found {
 		at++
 	}
+
 	switch {
 	case run >= 0 && at < len(s.runs[run].low):
 		return s.runs[run].idAt(at)
@@ -130,7 +141,8 @@ type replicaCursor struct {
 // next returns the next replica's block, or 0 at the end.
 func (c *replicaCursor) next() dfs.BlockID {
 	for len(c.storages) > 0 {
-		if c.after = c.storages[0].replicas.next(c.after); c.after != 0 {
+		c.after = c.storages[0].replicas.next(c.after)
+		if c.after != 0 {
 			break
 		}
 		c.storages = c.storages[1:]

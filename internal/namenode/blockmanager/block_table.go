@@ -130,6 +130,7 @@ func (t *blockTable) lookupRecord(id dfs.BlockID) *blockRecord {
 	if n == 0 {
 		return nil
 	}
+
 	r := t.recordAt(n)
 	if r.flags&(flagUsed|flagInternal) != flagsForNewBlockRecord(id) {
 		return nil
@@ -157,6 +158,7 @@ func (t *blockTable) nextRecord(cursor *uint64) (dfs.BlockID, *blockRecord) {
 	if n == 0 {
 		return 0, nil
 	}
+
 	*cursor = id + 1
 	r := t.recordAt(n)
 	if r.flags&flagInternal != 0 {
@@ -184,6 +186,7 @@ func (t *blockTable) allocRecord() uint32 {
 		t.freeRecords = t.freeRecords[:last]
 		return n
 	}
+
 	if int(t.recordCount>>pageBits) == len(t.pages) {
 		t.pages = append(t.pages, new(recordPage))
 	}
@@ -208,6 +211,7 @@ func (t *blockTable) freeRecord(id dfs.BlockID) {
 	if r == nil {
 		return
 	}
+
 	for r.slots[len(r.slots)-1]&slotLink != 0 {
 		t.removeReplicaSlot(r, &r.slots[0])
 	}
@@ -256,6 +260,7 @@ func (t *blockTable) allocOverflowSlots() replicaSlot {
 		t.free = t.followLink(link)[0]
 		return link
 	}
+
 	n := t.overflowCount
 	t.overflowCount++
 	if int(n>>overflowChunkBits) == len(t.overflow) {
@@ -296,9 +301,11 @@ func (t *blockTable) addReplicaSlot(r *blockRecord, s replicaSlot) {
 		slots[i] = s
 		return
 	}
+
 	last, link := &slots[len(slots)-1], t.allocOverflowSlots()
 	more := t.followLink(link)
-	more[0], more[1], *last = *last, s, link
+	more[0], more[1] = *last, s
+	*last = link
 }
 
 // removeReplicaSlot removes replica s from block record r, moving the last replica into its slot.
@@ -308,10 +315,17 @@ func (t *blockTable) removeReplicaSlot(r *blockRecord, s *replicaSlot) {
 	for slots[last] == 0 {
 		last--
 	}
+
 	*s = slots[last]
 	slots[last] = 0
-	if link != nil && last == 1 { // the remaining replica takes the place of the link
-		*link, slots[0], t.free = slots[0], t.free, *link
+
+	// If one replica remains in the last overflowSlots, it takes the place of the link, and the
+	// overflowSlots join the free list.
+	if link != nil && last == 1 {
+		freed := *link
+		*link = slots[0]
+		slots[0] = t.free
+		t.free = freed
 	}
 }
 

@@ -8,10 +8,12 @@ import (
 // blocksMap maps blocks to their replicas' storages, like HDFS's BlocksMap and CorruptReplicasMap.
 type blocksMap struct {
 	blockTable
-	corrupt               map[dfs.BlockID][]corruptReplica // details of each corrupt or stale replica, by block
-	corruptInternalBlocks int64                            // number of internal blocks with a corrupt or stale replica
-	storages              []*storage                       // all storages, indexed by storage number - 1; nil if unused
-	freeNums              []replicaSlot
+	corrupt map[dfs.BlockID][]corruptReplica // details of each corrupt or stale replica, by block
+	// corruptInternalBlocks is the number of internal blocks with a corrupt or stale replica.
+	corruptInternalBlocks int64
+	// storages holds all storages, indexed by storage number - 1. Unused entries are nil.
+	storages []*storage
+	freeNums []replicaSlot
 }
 
 // newStorage adds a storage to DataNode n and assigns it an unused storage number. It returns nil
@@ -19,8 +21,9 @@ type blocksMap struct {
 func (rs *blocksMap) newStorage(n *node) *storage {
 	s := &storage{node: n, Volume: planner.Volume{Node: &n.Node}}
 	s.fullReport.answered = n.requests.sent
-	if k := len(rs.freeNums); k > 0 {
-		s.num, rs.freeNums = rs.freeNums[k-1], rs.freeNums[:k-1]
+
+	if free := len(rs.freeNums); free > 0 {
+		s.num, rs.freeNums = rs.freeNums[free-1], rs.freeNums[:free-1]
 		rs.storages[s.num-1] = s
 	} else if len(rs.storages) < maxStorages {
 		rs.storages = append(rs.storages, s)
@@ -28,6 +31,7 @@ func (rs *blocksMap) newStorage(n *node) *storage {
 	} else {
 		return nil
 	}
+
 	n.storages = append(n.storages, s)
 	n.Volumes = append(n.Volumes, &s.Volume)
 	return s
@@ -38,21 +42,21 @@ func (rs *blocksMap) storageOfReplica(s replicaSlot) *storage { return rs.storag
 
 // classifyReplica returns the storage and the state of the replica in a slot. It alone decides
 // whether a replica can be read, counted or copied.
-func (rs *blocksMap) classifyReplica(sl replicaSlot) (*storage, planner.State) {
-	s := rs.storageOfReplica(sl)
+func (rs *blocksMap) classifyReplica(slot replicaSlot) (*storage, planner.State) {
+	s := rs.storageOfReplica(slot)
 	n := s.node
 	switch {
-	case s.Lost, !n.Alive && sl&(slotCorrupt|slotExcess) != 0:
+	case s.Lost, !n.Alive && slot&(slotCorrupt|slotExcess) != 0:
 		return s, planner.Gone
 	case !n.Alive: // only a DataNode in maintenance keeps its storages while it is down
 		return s, planner.Offline
-	case sl&(slotCorrupt|slotExcess) == slotCorrupt:
+	case slot&(slotCorrupt|slotExcess) == slotCorrupt:
 		return s, planner.Corrupt
-	case sl&slotCorrupt != 0:
+	case slot&slotCorrupt != 0:
 		return s, planner.Invalidated
-	case sl&slotSent != 0:
+	case slot&slotSent != 0:
 		return s, planner.Deleting
-	case sl&slotExcess != 0:
+	case slot&slotExcess != 0:
 		return s, planner.Excess
 	case n.Admin == dfs.AdminNormal:
 		return s, planner.Live
@@ -65,9 +69,9 @@ func (rs *blocksMap) classifyReplica(sl replicaSlot) (*storage, planner.State) {
 // findCorruptReplica returns the entry for a corrupt or stale replica on s, and whether there is
 // one.
 func (rs *blocksMap) findCorruptReplica(id dfs.BlockID, s *storage) (corruptReplica, bool) {
-	for _, b := range rs.corrupt[id] {
-		if b.storage == s {
-			return b, true
+	for _, bad := range rs.corrupt[id] {
+		if bad.storage == s {
+			return bad, true
 		}
 	}
 	return corruptReplica{}, false
@@ -76,8 +80,8 @@ func (rs *blocksMap) findCorruptReplica(id dfs.BlockID, s *storage) (corruptRepl
 // countReadableReplicas counts the healthy replicas on live DataNodes, even decommissioning ones.
 func (rs *blocksMap) countReadableReplicas(r *blockRecord) (n int) {
 	var buf slotBuffer
-	for _, sl := range rs.appendReplicaSlots(buf[:0], r) {
-		if _, state := rs.classifyReplica(sl); state.IsReadable() {
+	for _, slot := range rs.appendReplicaSlots(buf[:0], r) {
+		if _, state := rs.classifyReplica(slot); state.IsReadable() {
 			n++
 		}
 	}
@@ -87,8 +91,8 @@ func (rs *blocksMap) countReadableReplicas(r *blockRecord) (n int) {
 // hasReplicaOnNode reports whether n has a replica of the block, in any state.
 func (rs *blocksMap) hasReplicaOnNode(r *blockRecord, n *node) bool {
 	var buf slotBuffer
-	for _, sl := range rs.appendReplicaSlots(buf[:0], r) {
-		if rs.storageOfReplica(sl).node == n {
+	for _, slot := range rs.appendReplicaSlots(buf[:0], r) {
+		if rs.storageOfReplica(slot).node == n {
 			return true
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// This file chooses the DataNodes of a write while some are missing. The NameNode's file of the same
-// name explains what Hadoop's client needs.
+// This file chooses the DataNodes of a write while some are missing. The NameNode's file of the
+// same name explains what Hadoop's client needs.
 
 // isMissing reports whether a pipeline through n would probably fail. It may be a false alarm.
 func (m *Manager) isMissing(n *planner.Node) bool {
@@ -64,44 +64,52 @@ type AppendPlan struct {
 	ShouldWait bool
 }
 
-// PlanAppend chooses the pipeline for an append to a reopened block. It leaves out the replicas that
-// would hold the pipeline up, provided that the writer can go on without them; see decideAppend.
-func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
-	all := m.TargetsToLocations(m.ExpectedLocations(r.Block))
+// PlanAppend chooses the pipeline for an append to a reopened block. It leaves out the replicas
+// that would hold the pipeline up, provided that the writer can go on without them; see
+// decideAppend.
+func (m *Manager) PlanAppend(now time.Time, req AppendRequest) AppendPlan {
+	all := m.TargetsToLocations(m.ExpectedLocations(req.Block))
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	f, _ := m.src.Block(r.Block)
-	usable, present, reliable := m.selectAppendReplicas(all, r.BlockSize-f.Length)
+
+	meta, _ := m.src.Block(req.Block)
+	usable, present, reliable := m.selectAppendReplicas(all, req.BlockSize-meta.Length)
 	facts := appendFacts{
-		replication: int(f.Replication), minReplication: m.cfg.MinReplication, canDegrade: r.CanDegrade,
-		usable: len(usable), present: len(present), reliable: reliable,
+		replication:    int(meta.Replication),
+		minReplication: m.cfg.MinReplication,
+		canDegrade:     req.CanDegrade,
+		usable:         len(usable),
+		present:        len(present),
+		reliable:       reliable,
 	}
 
-	p := m.newPlacement(r.BlockSize, f.Policy)
+	p := m.newPlacement(req.BlockSize, meta.Policy)
 	p.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
-	for _, l := range all {
-		p.addExistingReplica(l.Node.DataNodeID)
+	for _, loc := range all {
+		p.addExistingReplica(loc.Node.DataNodeID)
 	}
 	spares := p.chooseTargets(facts.countWantedSpares())
 	facts.spares = len(spares)
 	if facts.isDegraded() { // other appends must not pay for a visit to every DataNode
 		facts.missingNodes = m.countMissingNodes()
-		facts.mayNodeReturn = now.Sub(r.Began) <= m.cluster.Stale &&
+		facts.mayNodeReturn = now.Sub(req.Began) <= m.cluster.Stale &&
 			slices.ContainsFunc(m.registry.live, m.mayBeRestarting)
 	}
 
-	d := decideAppend(facts)
-	plan := AppendPlan{Locs: usable, Replication: d.replication, ShouldWait: d.shouldWait}
-	switch d.replicas {
+	decision := decideAppend(facts)
+	plan := AppendPlan{Locs: usable, Replication: decision.replication, ShouldWait: decision.shouldWait}
+	switch decision.replicas {
 	case presentReplicas:
 		plan.Locs = present
 	case allReplicas:
 		plan.Locs = all
 	}
-	if d.isCritical {
-		for _, l := range usable {
-			plan.Critical = append(plan.Critical, l.Node.DataNodeID)
+
+	if decision.isCritical {
+		for _, loc := range usable {
+			plan.Critical = append(plan.Critical, loc.Node.DataNodeID)
 		}
 		for _, s := range spares {
 			plan.Critical = append(plan.Critical, s.node.ID)
@@ -110,29 +118,35 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 	return plan
 }
 
-// mayBeRestarting reports whether n has stopped cleanly and is not stale yet, or has just registered.
+// mayBeRestarting reports whether n has stopped cleanly and is not stale yet, or has
+// just registered.
 func (m *Manager) mayBeRestarting(n *node) bool {
-	return n.InService() && !m.cluster.IsStale(&n.Node) &&
-		(n.Connection == planner.ShutDown || (n.Reporting && !m.cluster.IsOutOfContact(&n.Node)))
+	if !n.InService() || m.cluster.IsStale(&n.Node) {
+		return false
+	}
+	return n.Connection == planner.ShutDown || (n.Reporting && !m.cluster.IsOutOfContact(&n.Node))
 }
 
-// selectAppendReplicas returns the replicas that are worth trying. It omits the down ones if another
-// remains, and all missing ones if two remain. present has those that are not missing, and reliable
-// counts those that are healthy and can grow by the given number of bytes.
-func (m *Manager) selectAppendReplicas(all []dfs.ReplicaLoc, growth int64) (usable, present []dfs.ReplicaLoc, reliable int) {
-	for _, l := range all {
-		s := m.registry.lookupStorage(l.Node.UUID, l.Storage)
+// selectAppendReplicas returns the replicas that are worth trying. It omits the down ones if
+// another remains, and all missing ones if two remain. present has those that are not missing, and
+// reliable counts those that are healthy and can grow by the given number of bytes.
+func (m *Manager) selectAppendReplicas(
+	all []dfs.ReplicaLoc, growth int64,
+) (usable, present []dfs.ReplicaLoc, reliable int) {
+	for _, loc := range all {
+		s := m.registry.lookupStorage(loc.Node.UUID, loc.Storage)
 		if s == nil || s.node.IsIsolated || m.rateVolumeForWrite(&s.Volume) >= planner.Down {
 			continue
 		}
-		usable = append(usable, l)
+		usable = append(usable, loc)
 		if !m.isMissing(&s.node.Node) {
-			present = append(present, l)
+			present = append(present, loc)
 		}
 		if m.cluster.VolumeHealth(&s.Volume) == planner.Healthy && s.Report.Remaining >= growth {
 			reliable++
 		}
 	}
+
 	switch {
 	case len(present) >= 2:
 		usable = present
@@ -149,6 +163,7 @@ func (m *Manager) IsPresumedAlive(now time.Time, uuid string, since time.Time) b
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 	n := m.registry.nodes[uuid]
+
 	return n != nil && !m.isMissing(&n.Node) && !n.LastHeartbeat.After(since)
 }
 
@@ -173,8 +188,8 @@ type Replacements struct {
 	MissingNodes int
 }
 
-// maxSecondChances limits how often an excluded DataNode is offered while it does not restart and the
-// block does not grow, because Hadoop's client would try a broken one forever. The first attempt
+// maxSecondChances limits how often an excluded DataNode is offered while it does not restart and
+// the block does not grow, because Hadoop's client would try a broken one forever. The first attempt
 // reuses the DataNode's replica. If that is too short, the second one replaces it.
 const maxSecondChances = 2
 
@@ -196,28 +211,28 @@ func (b *openBlock) lookupSecondChances(n *planner.Node, length int64) secondCha
 // ChooseReplacements chooses DataNodes to add to the pipeline of an open block. In order of
 // preference, these are spares, excluded DataNodes that have returned, DataNodes that return before
 // they are stale, and missing spares.
-func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (result Replacements) {
+func (m *Manager) ChooseReplacements(now time.Time, req *ReplacementRequest) (result Replacements) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 
-	place := r.PlaceRequest
+	place := req.PlaceRequest
 	place.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
 	result.Targets = m.chooseTargetsForRequest(&place, false)
-	if len(result.Targets) == 0 && !r.FailedAt.IsZero() {
-		result.Targets = m.chooseReturnedNodes(r)
+	if len(result.Targets) == 0 && !req.FailedAt.IsZero() {
+		result.Targets = m.chooseReturnedNodes(req)
 	}
 	if len(result.Targets) == 0 {
-		if r.CanWait && m.now.Sub(r.FailedAt) <= m.cluster.Stale && m.mayNodeReturn(r) {
+		if req.CanWait && m.now.Sub(req.FailedAt) <= m.cluster.Stale && m.mayNodeReturn(req) {
 			return Replacements{ShouldWait: true}
 		}
-		result.Targets = m.chooseTargetsForRequest(&r.PlaceRequest, true)
+		result.Targets = m.chooseTargetsForRequest(&req.PlaceRequest, true)
 		result.IsLastResort, result.MissingNodes = true, m.countMissingNodes()
 	}
 
-	for _, t := range result.Targets {
-		if b := m.open[r.Block.ID]; b != nil && !slices.Contains(b.offered, t.Node.UUID) {
-			b.offered = append(b.offered, t.Node.UUID)
+	for _, target := range result.Targets {
+		if open := m.open[req.Block.ID]; open != nil && !slices.Contains(open.offered, target.Node.UUID) {
+			open.offered = append(open.offered, target.Node.UUID)
 		}
 	}
 	return result
@@ -229,9 +244,10 @@ func (m *Manager) HasUntriedSpare(now time.Time, id dfs.BlockID, place PlaceRequ
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	b := m.open[id]
+
+	open := m.open[id]
 	place.eligible = func(n *planner.Node) bool {
-		wasOffered := b != nil && slices.Contains(b.offered, n.ID.UUID)
+		wasOffered := open != nil && slices.Contains(open.offered, n.ID.UUID)
 		return !m.isMissing(n) && !wasOffered
 	}
 	return len(m.chooseTargetsForRequest(&place, false)) > 0
@@ -250,43 +266,46 @@ func (m *Manager) CountUnretiredNodes() (count int) {
 }
 
 // chooseReturnedNodes chooses among the excluded DataNodes, and counts the offers.
-func (m *Manager) chooseReturnedNodes(r *ReplacementRequest) []protocol.Target {
-	b := m.open[r.Block.ID]
-	if b == nil { // no member has reported the block to this NameNode yet
+func (m *Manager) chooseReturnedNodes(req *ReplacementRequest) []protocol.Target {
+	open := m.open[req.Block.ID]
+	if open == nil { // no member has reported the block to this NameNode yet
 		return nil
 	}
-	place := r.PlaceRequest
+
+	place := req.PlaceRequest
 	place.Exclude = nil
 	place.eligible = func(n *planner.Node) bool {
-		return !m.isMissing(n) && n.LastHeartbeat.After(r.FailedAt) &&
-			b.lookupSecondChances(n, r.Block.Length).count < maxSecondChances
+		return !m.isMissing(n) && n.LastHeartbeat.After(req.FailedAt) &&
+			open.lookupSecondChances(n, req.Block.Length).count < maxSecondChances
 	}
+
 	targets := m.chooseTargetsForRequest(&place, false)
-	for _, t := range targets {
-		chances := b.lookupSecondChances(&m.registry.nodes[t.Node.UUID].Node, r.Block.Length)
+	for _, target := range targets {
+		chances := open.lookupSecondChances(&m.registry.nodes[target.Node.UUID].Node, req.Block.Length)
 		chances.count++
-		if b.secondChances == nil {
-			b.secondChances = map[string]secondChances{}
+		if open.secondChances == nil {
+			open.secondChances = map[string]secondChances{}
 		}
-		b.secondChances[t.Node.UUID] = chances
+		open.secondChances[target.Node.UUID] = chances
 	}
 	return targets
 }
 
-// mayNodeReturn reports whether a DataNode outside the pipeline has yet to show that it is back, and
-// has not been silent for long enough to be stale.
-func (m *Manager) mayNodeReturn(r *ReplacementRequest) bool {
-	for _, id := range r.Exclude {
+// mayNodeReturn reports whether a DataNode outside the pipeline has yet to show that it is back,
+// and has not been silent for long enough to be stale.
+func (m *Manager) mayNodeReturn(req *ReplacementRequest) bool {
+	for _, id := range req.Exclude {
 		if m.registry.lookupNode(id) == nil && m.now.Sub(m.startTime) <= m.cluster.Stale {
 			return true // this NameNode has restarted too
 		}
 	}
+
 	return slices.ContainsFunc(m.registry.live, func(n *node) bool {
 		isNode := func(id dfs.DataNodeID) bool { return m.registry.lookupNode(id) == n }
-		if !n.InService() || m.cluster.IsStale(&n.Node) || slices.ContainsFunc(r.Existing, isNode) {
+		if !n.InService() || m.cluster.IsStale(&n.Node) || slices.ContainsFunc(req.Existing, isNode) {
 			return false
 		}
 		return m.cluster.IsOutOfContact(&n.Node) || n.Reporting ||
-			(!n.LastHeartbeat.After(r.FailedAt) && slices.ContainsFunc(r.Exclude, isNode))
+			(!n.LastHeartbeat.After(req.FailedAt) && slices.ContainsFunc(req.Exclude, isNode))
 	})
 }

@@ -20,6 +20,7 @@ func (s *downScanner) detectDownNodes(m *Manager, now time.Time) {
 		return
 	}
 	s.lastCheck = now
+
 	var hash int64
 	var down []*node
 	staleNodes := 0
@@ -29,10 +30,13 @@ func (s *downScanner) detectDownNodes(m *Manager, now time.Time) {
 			m.failOperationsOnStaleNodes(slices.Collect(m.pendingOperationsOf(n))...)
 			m.forgetPeerObservations(n)
 		}
-		if n.wasStale = isStale; isStale {
+		n.wasStale = isStale
+		if isStale {
 			staleNodes++
 		}
-		if n.wasDown = m.cluster.IsDown(&n.Node); n.wasDown {
+
+		n.wasDown = m.cluster.IsDown(&n.Node)
+		if n.wasDown {
 			hash += n.LastHeartbeat.UnixNano() + int64(n.Admin)
 			down = append(down, n)
 		}
@@ -43,7 +47,12 @@ func (s *downScanner) detectDownNodes(m *Manager, now time.Time) {
 	case len(down) == 0:
 		*s = downScanner{lastCheck: now}
 	case hash != s.downSetHash || isRescanDue:
-		*s = downScanner{downSetHash: hash, lastCheck: now, scanStart: now, previous: s.countBlocksAtRisk()}
+		*s = downScanner{
+			downSetHash: hash,
+			lastCheck:   now,
+			scanStart:   now,
+			previous:    s.countBlocksAtRisk(),
+		}
 		for _, n := range down {
 			s.cursor.storages = append(s.cursor.storages, n.storages...)
 		}
@@ -58,12 +67,14 @@ func (s *downScanner) continueScan(m *Manager, now time.Time) bool {
 		return false // during startup, replica counts are still incomplete
 	}
 	s.detectDownNodes(m, now)
+
 	for budget := evaluateBudget; budget > 0 && len(s.cursor.storages) > 0; budget-- {
 		id := s.cursor.next()
 		if id == 0 {
 			s.previous, s.current = s.current, DownRisk{}
 			break
 		}
+
 		// A block with replicas on several down DataNodes counts with the first of them.
 		switch down, others := m.findDownReplica(m.replicas.lookupRecord(id)); {
 		case down != s.cursor.storages[0]:
@@ -84,19 +95,20 @@ func (m *Manager) findDownReplica(r *blockRecord) (down *storage, others int) {
 	var first *node
 	var outOfService *storage
 	var buf slotBuffer
-	for _, sl := range m.replicas.appendReplicaSlots(buf[:0], r) {
-		switch at, state := m.replicas.classifyReplica(sl); {
+	for _, slot := range m.replicas.appendReplicaSlots(buf[:0], r) {
+		switch s, state := m.replicas.classifyReplica(slot); {
 		case !state.IsReadable():
-		case at.node.wasDown && at.node.isExpectedToStop():
-			outOfService = cmp.Or(outOfService, at)
-		case at.node.wasDown:
-			down = cmp.Or(down, at)
+		case s.node.wasDown && s.node.isExpectedToStop():
+			outOfService = cmp.Or(outOfService, s)
+		case s.node.wasDown:
+			down = cmp.Or(down, s)
 		case first == nil:
-			first, others = at.node, 1
-		case first != at.node:
+			first, others = s.node, 1
+		case first != s.node:
 			others = 2
 		}
 	}
+
 	if others == 0 {
 		return cmp.Or(down, outOfService), 0
 	}
@@ -119,20 +131,24 @@ func (m *Manager) isAtRisk(id dfs.BlockID, r *blockRecord) bool {
 
 // countBlockIfAtRisk adds to risk a block for which findDownReplica has found a replica.
 func (m *Manager) countBlockIfAtRisk(risk *DownRisk, id dfs.BlockID, hasOther bool) {
-	stripe, b := m.loadPlannerBlock(id)
-	isUnavailable := func(o *planner.Block) bool {
-		return !o.IsReadableFrom(func(v *planner.Volume) bool { return !m.registry.nodeOf(v.Node).wasDown })
+	stripe, block := m.loadPlannerBlock(id)
+	isUnavailable := func(other *planner.Block) bool {
+		return !other.IsReadableFrom(func(v *planner.Volume) bool {
+			return !m.registry.nodeOf(v.Node).wasDown
+		})
 	}
+	isBecomingUnavailable := func(other *planner.Block) bool { return other.Readable && isUnavailable(other) }
+
 	switch {
-	case b == nil:
+	case block == nil:
 	case hasOther:
-		if stripe.RequiredReplicas(b) > 1 && (stripe.Tolerance() == 0 || stripe.Unprotected) {
+		if stripe.RequiredReplicas(block) > 1 && (stripe.Tolerance() == 0 || stripe.Unprotected) {
 			risk.Last++
 		}
 	case stripe.CountBlocks(isUnavailable) <= stripe.Tolerance():
 		risk.Degraded++
-	case b.Kind != protocol.BlockOfFile:
-	case stripe.EC != nil && b != stripe.FindBlock(func(o *planner.Block) bool { return o.Readable && isUnavailable(o) }):
+	case block.Kind != protocol.BlockOfFile:
+	case stripe.EC != nil && block != stripe.FindBlock(isBecomingUnavailable):
 		// A block group counts only once.
 	default:
 		risk.Lost++

@@ -27,16 +27,19 @@ type foreignReplicas struct {
 
 func (f *foreignReplicas) add(s *storage, b dfs.Block, state dfs.ReplicaState) {
 	if f.byStorage == nil {
-		f.byStorage, f.copies = map[*storage]map[dfs.BlockID]protocol.Replica{}, map[dfs.BlockID][]*storage{}
+		f.byStorage = map[*storage]map[dfs.BlockID]protocol.Replica{}
+		f.copies = map[dfs.BlockID][]*storage{}
 	}
 	if f.byStorage[s] == nil {
 		f.byStorage[s] = map[dfs.BlockID]protocol.Replica{}
 	}
+
 	f.remove(s, b.ID)
 	f.byStorage[s][b.ID] = protocol.Replica{Block: b, State: state}
 	f.copies[b.ID] = append(f.copies[b.ID], s)
 	f.count++
 	f.bytes += max(0, b.Length)
+
 	last := b.ID
 	if last.IsStriped() {
 		last = last.Group().SequenceNumber() + dfs.MaxBlocksInGroup - 1
@@ -46,19 +49,21 @@ func (f *foreignReplicas) add(s *storage, b dfs.Block, state dfs.ReplicaState) {
 }
 
 func (f *foreignReplicas) remove(s *storage, id dfs.BlockID) {
-	b, ok := f.byStorage[s][id]
+	replica, ok := f.byStorage[s][id]
 	if !ok {
 		return
 	}
+
 	delete(f.byStorage[s], id)
-	f.copies[id] = slices.DeleteFunc(f.copies[id], func(o *storage) bool { return o == s })
+	f.copies[id] = slices.DeleteFunc(f.copies[id], func(other *storage) bool { return other == s })
 	if len(f.copies[id]) == 0 {
 		delete(f.copies, id)
 	}
+
 	f.count--
-	f.bytes -= max(0, b.Block.Length)
+	f.bytes -= max(0, replica.Block.Length)
 	if id.IsStriped() {
-		f.stripedBytes -= max(0, b.Block.Length)
+		f.stripedBytes -= max(0, replica.Block.Length)
 	}
 }
 

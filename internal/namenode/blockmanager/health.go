@@ -43,6 +43,7 @@ func (m *Manager) NodeStates(now time.Time) []NodeState {
 		list = append(list, state)
 	}
 	m.mu.RUnlock()
+
 	slices.SortFunc(list, func(a, b NodeState) int {
 		return cmp.Or(cmp.Compare(a.Info.IP, b.Info.IP), cmp.Compare(a.Info.XferPort, b.Info.XferPort))
 	})
@@ -55,12 +56,14 @@ func (m *Manager) describeNode(n *node, now time.Time) NodeState {
 	switch {
 	case state.Dead:
 	case isStale || m.cluster.IsDown(&n.Node):
-		state.Down, state.Stale, state.ShutDown = true, isStale, n.Connection == planner.ShutDown
+		state.Down = true
+		state.Stale = isStale
+		state.ShutDown = n.Connection == planner.ShutDown
 	default:
 		state.AbsentReplicas = n.countAbsentReplicas()
 		state.Suspect, state.Stalls = m.cluster.NodeHealth(&n.Node) != planner.Healthy, n.stalls
-		if l := n.findBlamingLink(); l != nil {
-			state.BrokenLink = []string{l.from.addressKey(), l.to.addressKey()}
+		if link := n.findBlamingLink(); link != nil {
+			state.BrokenLink = []string{link.from.addressKey(), link.to.addressKey()}
 		}
 	}
 	return state
@@ -95,37 +98,40 @@ func (m *Manager) RepairCounts() RepairCounts {
 }
 
 func (m *Manager) countRepairs() RepairCounts {
-	c := RepairCounts{
+	counts := RepairCounts{
 		Running: int64(len(m.repairs)),
 		Failing: m.failingRepairs,
 		Done:    m.copied + m.grouped.blocks.reconstructed + m.grouped.internalBlocks.reconstructed,
 	}
-	for level, n := range m.countBlocksByPriority() {
+
+	for level, blocks := range m.countBlocksByPriority() {
 		if level == planner.PriorityMissing {
-			c.Missing = n
+			counts.Missing = blocks
 		} else if level < planner.PriorityConversion {
-			c.LowRedundancy += n
+			counts.LowRedundancy += blocks
 		}
 	}
+
 	// A block leaves its queue once its transfer is scheduled, but lacks redundancy until that ends.
 	// Block groups stay counted. Moves and conversions repair nothing.
 	for id, op := range m.repairs {
 		if op.restoresRedundancy && !id.IsStriped() &&
 			m.replicas.lookupRecord(id).repairPriority() == planner.PriorityNone {
-			c.LowRedundancy++
+			counts.LowRedundancy++
 		}
 		if m.cluster.IsDown(&op.node.Node) {
-			c.Stalled++
+			counts.Stalled++
 		}
 	}
+
 	switch {
-	case c.LowRedundancy == 0:
+	case counts.LowRedundancy == 0:
 	case m.effectiveWaitReason(planner.WaitQueued) == planner.WaitSuspended:
-		c.Blocked = planner.WaitSuspended
+		counts.Blocked = planner.WaitSuspended
 	case m.queues.waiting[planner.WaitNoTarget] > 0:
-		c.Blocked = planner.WaitNoTarget
+		counts.Blocked = planner.WaitNoTarget
 	}
-	return c
+	return counts
 }
 
 // countBlocksByPriority returns the number of blocks and block groups at each repair priority.
@@ -133,6 +139,7 @@ func (m *Manager) countBlocksByPriority() (counts [planner.NumPriorities]int64) 
 	for level, n := range m.queues.counts {
 		counts[level] = n - m.queues.internalBlocks[level]
 	}
+
 	groups := &m.grouped.stripes
 	counts[planner.PriorityHighest] += groups.Highest
 	counts[planner.PriorityLowRedundancy] += groups.Low - groups.Highest

@@ -18,14 +18,16 @@ func (s internalBlockSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	if !id.IsStriped() {
 		return s.Source.Block(id)
 	}
-	f, ok := s.Source.Block(id.Group())
-	if !ok || f.EC == nil || id.Index() >= f.EC.TotalUnits() {
+
+	meta, ok := s.Source.Block(id.Group())
+	if !ok || meta.EC == nil || id.Index() >= meta.EC.TotalUnits() {
 		return protocol.BlockMeta{}, false
 	}
-	f.Length = f.EC.InternalBlockLength(f.Length, id.Index())
-	f.Replication = 1
-	f.Group = id.Group()
-	return f, f.Length > 0 || f.State != protocol.BlockCompleted
+
+	meta.Length = meta.EC.InternalBlockLength(meta.Length, id.Index())
+	meta.Replication = 1
+	meta.Group = id.Group()
+	return meta, meta.Length > 0 || meta.State != protocol.BlockCompleted
 }
 
 // expandToInternalBlocks appends a block group's internal blocks in index order, or b itself if it
@@ -34,12 +36,13 @@ func (s internalBlockSource) expandToInternalBlocks(dst []dfs.Block, b dfs.Block
 	if !b.ID.IsStriped() {
 		return append(dst, b)
 	}
-	f, _ := s.Source.Block(b.ID)
+
+	meta, _ := s.Source.Block(b.ID)
 	for i := range dfs.MaxBlocksInGroup {
-		if f.EC == nil {
+		if meta.EC == nil {
 			dst = append(dst, dfs.Block{ID: b.ID + dfs.BlockID(i), GenStamp: b.GenStamp})
-		} else if i < f.EC.TotalUnits() {
-			dst = append(dst, f.EC.InternalBlock(b, i))
+		} else if i < meta.EC.TotalUnits() {
+			dst = append(dst, meta.EC.InternalBlock(b, i))
 		}
 	}
 	return dst

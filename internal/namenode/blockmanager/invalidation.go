@@ -31,19 +31,19 @@ func (m *Manager) queueInvalidation(s *storage, id dfs.BlockID, genStamp dfs.Gen
 		return
 	}
 
-	r := invalidation{id: id, genStamp: uint64(genStamp) &^ knownBlockBit}
+	queued := invalidation{id: id, genStamp: uint64(genStamp) &^ knownBlockBit}
 	if known {
-		r.genStamp |= knownBlockBit
+		queued.genStamp |= knownBlockBit
 	}
-	s.node.invalidations.Push(r)
+	s.node.invalidations.Push(queued)
 	m.countQueuedInvalidation(id, 1)
 }
 
 // popInvalidation dequeues the oldest of a DataNode's pending deletions.
 func (m *Manager) popInvalidation(n *node) invalidation {
-	r := n.invalidations.Pop()
-	m.countQueuedInvalidation(r.id, -1)
-	return r
+	queued := n.invalidations.Pop()
+	m.countQueuedInvalidation(queued.id, -1)
+	return queued
 }
 
 func (m *Manager) countQueuedInvalidation(id dfs.BlockID, delta int64) {
@@ -54,31 +54,31 @@ func (m *Manager) countQueuedInvalidation(id dfs.BlockID, delta int64) {
 }
 
 // markReplicaExcess marks a replica as excess and queues its deletion.
-func (m *Manager) markReplicaExcess(id dfs.BlockID, sl *replicaSlot) {
-	if sl == nil || *sl&slotExcess != 0 {
+func (m *Manager) markReplicaExcess(id dfs.BlockID, slot *replicaSlot) {
+	if slot == nil || *slot&slotExcess != 0 {
 		return
 	}
-	*sl |= slotExcess
+	*slot |= slotExcess
 	m.excess++
-	m.queueInvalidation(m.replicas.storageOfReplica(*sl), id, 0, true)
+	m.queueInvalidation(m.replicas.storageOfReplica(*slot), id, 0, true)
 }
 
 // cancelInvalidation clears the excess mark of one replica.
-func (m *Manager) cancelInvalidation(id dfs.BlockID, sl *replicaSlot) {
-	*sl &^= slotExcess | slotMoved
+func (m *Manager) cancelInvalidation(id dfs.BlockID, slot *replicaSlot) {
+	*slot &^= slotExcess | slotMoved
 	m.excess--
 	m.queueGroupCheck(id)
 }
 
 // requeueDeletion queues a replica's deletion again after the first command did not remove it. A
 // standby cancels the deletion instead.
-func (m *Manager) requeueDeletion(id dfs.BlockID, sl *replicaSlot) {
-	*sl &^= slotSent
+func (m *Manager) requeueDeletion(id dfs.BlockID, slot *replicaSlot) {
+	*slot &^= slotSent
 	if m.standby.enabled {
-		m.cancelInvalidation(id, sl)
+		m.cancelInvalidation(id, slot)
 		return
 	}
-	m.queueInvalidation(m.replicas.storageOfReplica(*sl), id, 0, true)
+	m.queueInvalidation(m.replicas.storageOfReplica(*slot), id, 0, true)
 }
 
 // findReplicaPendingDeletion returns DataNode n's replica of a block if its deletion is at the
@@ -86,8 +86,8 @@ func (m *Manager) requeueDeletion(id dfs.BlockID, sl *replicaSlot) {
 func (m *Manager) findReplicaPendingDeletion(n *node, id dfs.BlockID, stage replicaSlot) *replicaSlot {
 	r := m.replicas.lookupRecord(id)
 	for _, s := range n.storages {
-		if sl := m.replicas.findReplicaSlot(r, s.num); sl != nil && *sl&(slotExcess|slotSent) == stage {
-			return sl
+		if slot := m.replicas.findReplicaSlot(r, s.num); slot != nil && *slot&(slotExcess|slotSent) == stage {
+			return slot
 		}
 	}
 	return nil
@@ -101,23 +101,24 @@ func (m *Manager) findReplicaPendingDeletion(n *node, id dfs.BlockID, stage repl
 //	with the hint               the one on A goes, if racks and storage types allow
 func (m *Manager) applyBalancerDeleteHint(id dfs.BlockID, hintUUID string) {
 	n := m.registry.nodes[hintUUID]
-	_, b := m.loadPlannerBlock(id)
-	if n == nil || b == nil || m.startup {
+	_, block := m.loadPlannerBlock(id)
+	if n == nil || block == nil || m.startup {
 		return
 	}
 
-	for _, r := range b.Replicas {
-		if r.State == planner.Excess { // marked as excess before the balancer's hint arrived
-			m.cancelInvalidation(id, m.findReplicaPendingDeletion(m.registry.nodeOf(r.Node), id, slotExcess))
+	for _, replica := range block.Replicas {
+		if replica.State == planner.Excess { // marked as excess before the balancer's hint arrived
+			slot := m.findReplicaPendingDeletion(m.registry.nodeOf(replica.Node), id, slotExcess)
+			m.cancelInvalidation(id, slot)
 		}
 	}
 
-	s, b := m.loadPlannerBlock(id)
-	b.DeleteHint = &n.Node
-	s.Analyze()
-	m.planAndApplyRedundancy(s, b, false)
-	if sl := m.findReplicaPendingDeletion(n, id, slotExcess); sl != nil {
-		*sl |= slotMoved
+	stripe, block := m.loadPlannerBlock(id)
+	block.DeleteHint = &n.Node
+	stripe.Analyze()
+	m.planAndApplyRedundancy(stripe, block, false)
+	if slot := m.findReplicaPendingDeletion(n, id, slotExcess); slot != nil {
+		*slot |= slotMoved
 	}
 }
 
@@ -143,26 +144,26 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 	var blocks []dfs.Block
 	var known []dfs.BlockID
 	limit := m.cfg.Repair.InvalidateLimit
-	groups := 0
+	groupChecks := 0
 	for range min(n.invalidations.Len(), 4*limit) {
-		if len(blocks) == limit || groups == batchsize.Limit(maxGroupChecksPerHeartbeat) {
+		if len(blocks) == limit || groupChecks == batchsize.Limit(maxGroupChecksPerHeartbeat) {
 			break
 		}
 
 		queued := m.popInvalidation(n)
-		f, exists := m.src.Block(queued.id)
+		meta, exists := m.src.Block(queued.id)
 		if queued.genStamp&knownBlockBit == 0 {
 			// A rollback may have brought the deleted block back.
 			b := dfs.Block{ID: queued.id, GenStamp: dfs.GenStamp(queued.genStamp)}
-			isStale := f.State == protocol.BlockCompleted && f.GenStamp > b.GenStamp
+			isStale := meta.State == protocol.BlockCompleted && meta.GenStamp > b.GenStamp
 			if !exists || isStale {
 				blocks = append(blocks, b)
 			}
 			continue
 		}
 
-		if f.Group != 0 {
-			groups++
+		if meta.Group != 0 {
+			groupChecks++
 		}
 		if b, ok := m.confirmDeletion(n, queued.id); ok {
 			blocks = append(blocks, b)
@@ -171,7 +172,8 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 	}
 
 	if len(blocks) > 0 {
-		op := m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: blocks, NewLength: -1})
+		cmd := protocol.Command{Kind: protocol.CmdInvalidate, Blocks: blocks, NewLength: -1}
+		op := m.scheduleCommand(n, cmd)
 		op.deletions = known
 	}
 }
@@ -180,47 +182,49 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 // so, it marks the deletion as sent and returns the block with the replica's generation stamp.
 // Otherwise it cancels or requeues the deletion.
 func (m *Manager) confirmDeletion(n *node, id dfs.BlockID) (dfs.Block, bool) {
-	sl := m.findReplicaPendingDeletion(n, id, slotExcess)
-	if sl == nil {
+	slot := m.findReplicaPendingDeletion(n, id, slotExcess)
+	if slot == nil {
 		return dfs.Block{}, false
 	}
 
-	s, b := m.loadPlannerBlock(id)
+	stripe, block := m.loadPlannerBlock(id)
 	// Until the replicas that a block report omitted are removed, the planner counts too many.
-	if b == nil || m.sweep.dirtyStorages > 0 {
-		m.requeueDeletion(id, sl)
+	if block == nil || m.sweep.dirtyStorages > 0 {
+		m.requeueDeletion(id, slot)
 		return dfs.Block{}, false
 	}
 
-	volume := &m.replicas.storageOfReplica(*sl).Volume
-	r := b.Replicas[slices.IndexFunc(b.Replicas, func(r planner.Replica) bool { return r.Volume == volume })]
-	if r.State.IsCorrupt() && m.pending.find(protocol.CmdVerify, n, id) != nil {
-		m.requeueDeletion(id, sl) // it may turn out to be healthy
+	volume := &m.replicas.storageOfReplica(*slot).Volume
+	i := slices.IndexFunc(block.Replicas, func(r planner.Replica) bool { return r.Volume == volume })
+	replica := block.Replicas[i]
+	if replica.State.IsCorrupt() && m.pending.find(protocol.CmdVerify, n, id) != nil {
+		m.requeueDeletion(id, slot) // it may turn out to be healthy
 		return dfs.Block{}, false
 	}
 
-	safety := s.CheckDeletion(b, r)
+	safety := stripe.CheckDeletion(block, replica)
 	isInContact := func(v *planner.Volume) bool { return !m.cluster.IsOutOfContact(v.Node) }
-	if r.State == planner.Excess && s.Tolerance() == 0 && !slices.ContainsFunc(b.LiveVolumes(), isInContact) {
+	isReplicatedExcess := replica.State == planner.Excess && stripe.Tolerance() == 0
+	if isReplicatedExcess && !slices.ContainsFunc(block.LiveVolumes(), isInContact) {
 		// Readers are not sent to an excess replica, so choose again instead of waiting.
 		safety = planner.Unsafe
 	}
 
 	switch safety {
 	case planner.Safe:
-		*sl |= slotSent
-		if r.State.IsCorrupt() {
-			return dfs.Block{ID: id, GenStamp: r.GenStamp}, true
+		*slot |= slotSent
+		if replica.State.IsCorrupt() {
+			return dfs.Block{ID: id, GenStamp: replica.GenStamp}, true
 		}
-		return dfs.Block{ID: id, GenStamp: b.GenStamp}, true
+		return dfs.Block{ID: id, GenStamp: block.GenStamp}, true
 	case planner.Unsafe:
-		m.cancelInvalidation(id, sl)
+		m.cancelInvalidation(id, slot)
 		m.evaluateBlockRedundancy(id)
 	case planner.Unverified:
-		m.verifyRemainingReplicas(s, b)
-		m.requeueDeletion(id, sl)
+		m.verifyRemainingReplicas(stripe, block)
+		m.requeueDeletion(id, slot)
 	case planner.Unconfirmed:
-		m.requeueDeletion(id, sl)
+		m.requeueDeletion(id, slot)
 	}
 	return dfs.Block{}, false
 }

@@ -17,8 +17,10 @@ import (
 func (m *Manager) CheckInvariants() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	c := invariantChecker{m: m, slots: map[*storage]int64{}, unseen: map[*storage]int64{}}
 	c.digests = make([]replicadigest.Digest, len(m.replicas.storages))
+
 	var cursor uint64
 	for range m.replicas.index.Len() {
 		c.checkBlockRecord(m.replicas.nextRecord(&cursor))
@@ -28,6 +30,7 @@ func (m *Manager) CheckInvariants() error {
 			c.expectEqual("an unused record", *r, blockRecord{})
 		}
 	}
+
 	c.expectEqual(
 		"replicas, safe blocks, excess replicas, records",
 		[4]int64{m.totalReplicas, m.safe, m.excess, m.replicas.used},
@@ -59,66 +62,80 @@ func (c *invariantChecker) expectEqual(what string, counted, found any) {
 	}
 }
 
-func (c *invariantChecker) checkBlockRecord(id dfs.BlockID, r *blockRecord) {
+func (c *invariantChecker) checkBlockRecord(id dfs.BlockID, record *blockRecord) {
 	m := c.m
 	c.used++
+
 	seen := map[replicaSlot]bool{}
-	bad := 0
-	for _, sl := range m.replicas.appendReplicaSlots(nil, r) {
-		s := m.replicas.storageOfReplica(sl)
-		c.expectEqual(fmt.Sprint(id, " twice on a volume"), false, seen[sl&slotStorage])
-		seen[sl&slotStorage] = true
+	corrupt := 0
+	for _, slot := range m.replicas.appendReplicaSlots(nil, record) {
+		s := m.replicas.storageOfReplica(slot)
+		c.expectEqual(fmt.Sprint(id, " twice on a volume"), false, seen[slot&slotStorage])
+		seen[slot&slotStorage] = true
 		if s == nil {
-			c.expectEqual(fmt.Sprint(id, " on a removed volume"), nil, sl)
+			c.expectEqual(fmt.Sprint(id, " on a removed volume"), nil, slot)
 			continue
 		}
+
 		c.slots[s]++
 		c.expectEqual("index of a storage", id, s.replicas.next(id-1))
 		c.total++
-		if sl&slotEpoch != s.fullReport.epoch {
+		if slot&slotEpoch != s.fullReport.epoch {
 			c.unseen[s]++
 		}
-		if sl&slotExcess != 0 {
+		if slot&slotExcess != 0 {
 			c.excess++
 		}
-		if sl&slotCorrupt != 0 {
-			bad++
+		if slot&slotCorrupt != 0 {
+			corrupt++
 		} else {
 			c.digests[s.num-1].Toggle(id)
 		}
 	}
-	c.expectEqual(fmt.Sprint(id, " corrupt"), len(m.replicas.corrupt[id]), bad)
-	for _, f := range []struct {
+
+	c.expectEqual(fmt.Sprint(id, " corrupt"), len(m.replicas.corrupt[id]), corrupt)
+	flags := []struct {
 		name string
 		flag uint32
 		set  bool
-	}{{"corrupt", flagCorrupt, bad > 0}, {"open", flagOpen, m.open[id] != nil}, {"pending reconstruction", flagRepair, m.repairs[id] != nil}} {
-		c.expectEqual(fmt.Sprint("flag of ", id, " ", f.name), r.flags&f.flag != 0, f.set)
+	}{
+		{"corrupt", flagCorrupt, corrupt > 0},
+		{"open", flagOpen, m.open[id] != nil},
+		{"pending reconstruction", flagRepair, m.repairs[id] != nil},
 	}
-	if reason := r.waitReason(); reason != planner.NotWaiting {
+	for _, f := range flags {
+		c.expectEqual(fmt.Sprint("flag of ", id, " ", f.name), record.flags&f.flag != 0, f.set)
+	}
+
+	if reason := record.waitReason(); reason != planner.NotWaiting {
 		c.waiting[reason]++
 	}
-	if o := m.open[id]; o != nil {
-		c.expectEqual(fmt.Sprint(id, " has a deadline for its pipeline"), m.pending.find(protocol.CmdNone, nil, id) != nil, o.complete)
-		for _, p := range o.replicas {
-			c.expectEqual("open blocks of a storage", id, p.storage.open.next(id-1))
+
+	if open := m.open[id]; open != nil {
+		hasDeadline := m.pending.find(protocol.CmdNone, nil, id) != nil
+		c.expectEqual(fmt.Sprint(id, " has a deadline for its pipeline"), hasDeadline, open.complete)
+		for _, replica := range open.replicas {
+			c.expectEqual("open blocks of a storage", id, replica.storage.open.next(id-1))
 		}
-		if o.recoveryID != 0 {
+		if open.recoveryID != 0 {
 			c.recoveries++
 		}
 	}
-	if r.flags&flagSafe != 0 {
+
+	if record.flags&flagSafe != 0 {
 		c.safe++
-		if f, ok := m.src.Block(id); ok { // a block deleted from the namespace may still have a record
-			c.expectEqual(fmt.Sprint("state of ", id, ", which is safe"), f.State, protocol.BlockCompleted)
+		if meta, ok := m.src.Block(id); ok { // a block deleted from the namespace may still have a record
+			c.expectEqual(fmt.Sprint("state of ", id, ", which is safe"), meta.State, protocol.BlockCompleted)
 		}
 	}
-	if level := r.repairPriority(); level >= 0 {
+	if level := record.repairPriority(); level >= 0 {
 		c.levels[level]++
 	}
-	if f, ok := m.src.Block(id); ok && f.State == protocol.BlockCompleted && m.isExactlyReplicated(r, &f) {
-		s, b := m.loadPlannerBlockWithMeta(id, f, nil)
-		plan := s.Plan(b, planner.Options{})
+
+	meta, ok := m.src.Block(id)
+	if ok && meta.State == protocol.BlockCompleted && m.isExactlyReplicated(record, &meta) {
+		stripe, block := m.loadPlannerBlockWithMeta(id, meta, nil)
+		plan := stripe.Plan(block, planner.Options{})
 		empty := reflect.DeepEqual(plan, planner.Plan{Priority: planner.PriorityNone})
 		c.expectEqual(fmt.Sprint(id, " needs no plan"), true, empty)
 	}
@@ -130,11 +147,14 @@ func (c *invariantChecker) checkStorageCounters() {
 		if s == nil {
 			continue
 		}
+
 		c.expectEqual("replicas on "+s.Report.UUID, s.blocks, c.slots[s])
 		c.expectEqual("index of "+s.Report.UUID, int64(len(slices.Collect(s.replicas.all))), c.slots[s])
 		for id := range s.open.all {
-			c.expectEqual("open block of "+s.Report.UUID, true, c.m.open[id] != nil && c.m.open[id].findReplica(s) != nil)
+			hasReplica := c.m.open[id] != nil && c.m.open[id].findReplica(s) != nil
+			c.expectEqual("open block of "+s.Report.UUID, true, hasReplica)
 		}
+
 		c.expectEqual("digest of "+s.Report.UUID, s.digest.healthy, c.digests[s.num-1])
 		if !s.Lost {
 			c.expectEqual("replicas not reported yet on "+s.Report.UUID, s.fullReport.unconfirmed, c.unseen[s])
@@ -148,9 +168,10 @@ func (c *invariantChecker) checkStorageCounters() {
 
 func (c *invariantChecker) checkNodeCounters() {
 	transfers := map[*node]int{}
-	for _, p := range c.m.repairs {
-		transfers[p.node]++
+	for _, repair := range c.m.repairs {
+		transfers[repair.node]++
 	}
+
 	var removals int64
 	var totals nodeTotals
 	for _, n := range c.m.registry.nodes {
@@ -159,8 +180,10 @@ func (c *invariantChecker) checkNodeCounters() {
 		c.expectEqual("transfers of "+n.ID.UUID, n.Transfers, transfers[n])
 		removals += int64(n.invalidations.Len())
 	}
+
 	c.expectEqual("removals", c.m.removals, removals)
 	c.expectEqual("totals of the DataNodes", c.m.registry.totals, totals)
+
 	recounted := c.m.cluster
 	recounted.RecountNodes()
 	c.expectEqual("DataNodes in service", true, reflect.DeepEqual(c.m.cluster, recounted))

@@ -57,30 +57,33 @@ func (m *Manager) listUnprotectedLongerReplicas(id dfs.BlockID) []*storage {
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It
 // forgets the replicas that may have missed the recovery, because their last reports may not show
 // their full length, and has their DataNodes and the awaited members report again.
-func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID dfs.GenStamp, recovered bool, awaited []blockrecovery.Member) {
+func (m *Manager) BlockLengthUnproven(
+	now time.Time, id dfs.BlockID, recoveryID dfs.GenStamp, recovered bool, awaited []blockrecovery.Member,
+) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	for _, member := range awaited {
 		if n := m.registry.nodes[member.Node]; n != nil {
 			n.requestFullReport()
 		}
 	}
 
-	o := m.open[id]
-	if o == nil {
+	open := m.open[id]
+	if open == nil {
 		return
 	}
-	o.deleteReplicas(func(p openReplica) bool {
+	open.deleteReplicas(func(replica openReplica) bool {
 		// A standby is not told which DataNodes took part, so its targets prove nothing.
-		tookPart := p.genStamp >= recoveryID || (recovered && p.target && !m.standby.enabled)
+		tookPart := replica.genStamp >= recoveryID || (recovered && replica.target && !m.standby.enabled)
 		if tookPart {
 			return false
 		}
-		if !p.reported {
-			p.releaseScheduledSpace()
+		if !replica.reported {
+			replica.releaseScheduledSpace()
 		}
-		p.storage.node.requestFullReport()
+		replica.storage.node.requestFullReport()
 		return true
 	})
 }
@@ -88,16 +91,21 @@ func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID 
 // ListUnreportedMembers returns the addresses of the members whose block reports have yet to show
 // whether they have a longer replica. If members is empty, every registered DataNode counts as one.
 //
-// A member that is stale, or whose volume has failed, is left out if it is not expected back: isRetired
-// holds for it, or another DataNode has taken its address, as one does that returns with empty disks.
-func (m *Manager) ListUnreportedMembers(members []blockrecovery.Member, isRetired func(dfs.DataNodeID) bool) (addrs []string) {
+// A member that is stale, or whose volume has failed, is left out if it is not expected back:
+// isRetired holds for it, or another DataNode has taken its address, as one does that returns with
+// empty disks.
+func (m *Manager) ListUnreportedMembers(
+	members []blockrecovery.Member, isRetired func(dfs.DataNodeID) bool,
+) (addrs []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	if len(members) == 0 {
 		for uuid := range m.registry.nodes {
 			members = append(members, blockrecovery.Member{Node: uuid})
 		}
 	}
+
 	for _, member := range members {
 		n, id := m.registry.nodes[member.Node], parseMemberAddr(member)
 		if n != nil {
@@ -115,6 +123,7 @@ func (m *Manager) ListUnreportedMembers(members []blockrecovery.Member, isRetire
 			addrs = append(addrs, id.TransferAddr())
 		}
 	}
+
 	slices.Sort(addrs)
 	return slices.Compact(addrs)
 }
@@ -130,6 +139,7 @@ func (m *Manager) releaseLongerReplicas() {
 			}
 		}
 	}
+
 	for id := range m.quarantined.byBlock {
 		m.quarantined.removeMatching(id, func(r longerReplica) bool { return !m.src.IsLongerReplica(r.Block) })
 	}
@@ -141,14 +151,19 @@ func (m *Manager) releaseLongerReplicas() {
 func (m *Manager) LocateLongerReplicas(id dfs.BlockID) (list []dfs.LocatedBlock) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	replicas := slices.Clone(m.quarantined.byBlock[id])
 	for _, s := range m.longer.storagesWithBlock(id) {
 		replicas = append(replicas, longerReplica{m.longer.byStorage[s][id].Block, s})
 	}
 	slices.SortFunc(replicas, func(a, b longerReplica) int {
-		return cmp.Or(cmp.Compare(b.Length, a.Length), cmp.Compare(b.GenStamp, a.GenStamp),
-			cmp.Compare(a.storage.num, b.storage.num))
+		return cmp.Or(
+			cmp.Compare(b.Length, a.Length),
+			cmp.Compare(b.GenStamp, a.GenStamp),
+			cmp.Compare(a.storage.num, b.storage.num),
+		)
 	})
+
 	for _, r := range slices.Compact(replicas) {
 		list = append(list, dfs.LocatedBlock{Block: r.Block, Locs: []dfs.ReplicaLoc{r.storage.location()}})
 	}

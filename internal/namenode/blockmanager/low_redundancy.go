@@ -13,10 +13,11 @@ func (m *Manager) RedundancyChanged(now time.Time, id dfs.BlockID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	var blockBuf singleBlockBuffer
-	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
-		m.evaluateBlockRedundancy(u.ID)
-		m.replicas.freeBlockRecordIfEmpty(u.ID)
+	for _, block := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
+		m.evaluateBlockRedundancy(block.ID)
+		m.replicas.freeBlockRecordIfEmpty(block.ID)
 	}
 }
 
@@ -36,12 +37,15 @@ const (
 // listScanLimit is the number of records that one ListBlocksByHealth call examines.
 const listScanLimit = 1 << 13
 
-// ListBlocksByHealth returns up to max blocks that match filter, in ID order, after the given ID.
+// ListBlocksByHealth returns up to limit blocks that match filter, in ID order, after the given ID.
 // Each call scans only part of the table, and returns the ID to continue with, or 0 at the end.
 // Block groups appear as their internal blocks.
-func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max int) (list []dfs.BlockID, next dfs.BlockID) {
+func (m *Manager) ListBlocksByHealth(
+	filter BlockFilter, after dfs.BlockID, limit int,
+) (list []dfs.BlockID, next dfs.BlockID) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	mask := flagPriority
 	want := uint32(planner.PriorityMissing + 1)
 	count := m.queues.counts[planner.PriorityMissing]
@@ -51,26 +55,31 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 		want = flagDegraded
 		count = m.grouped.blocks.degraded + m.grouped.internalBlocks.degraded
 	case FilterHighestPriority:
-		want, count = planner.PriorityHighest+1, m.queues.counts[planner.PriorityHighest]
+		want = planner.PriorityHighest + 1
+		count = m.queues.counts[planner.PriorityHighest]
 	case FilterRepairing:
-		mask, want, count = flagRepair, flagRepair, int64(len(m.repairs))
+		mask = flagRepair
+		want = flagRepair
+		count = int64(len(m.repairs))
 	case FilterDownRisk:
-		d := m.downScan.countBlocksAtRisk()
-		count = d.Lost + d.Last + d.Degraded
+		risk := m.downScan.countBlocksAtRisk()
+		count = risk.Lost + risk.Last + risk.Degraded
 	}
 	if count == 0 {
 		return nil, 0
 	}
+
 	cursor := uint64(after.SequenceNumber()) + 1
-	for i := 0; i < listScanLimit && len(list) != max; i++ {
-		id, r := m.replicas.nextRecord(&cursor)
-		if r == nil {
+	for i := 0; i < listScanLimit && len(list) != limit; i++ {
+		id, record := m.replicas.nextRecord(&cursor)
+		if record == nil {
 			return list, 0
 		}
-		matches := r.flags&mask == want
+
+		matches := record.flags&mask == want
 		switch filter {
 		case FilterDownRisk:
-			matches = m.isAtRisk(id, r)
+			matches = m.isAtRisk(id, record)
 		case FilterRepairing:
 			matches = matches && m.repairs[id].restoresRedundancy
 		}
@@ -87,7 +96,8 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 // When a block's priority changes, its old entry stays in place and is skipped later, which is
 // cheaper than searching for it.
 type lowRedundancyQueues struct {
-	levels [planner.NumPriorities]fifo.Queue[dfs.BlockID] // blocks by repair priority; may include outdated entries
+	// levels holds the blocks by repair priority. It may include outdated entries.
+	levels [planner.NumPriorities]fifo.Queue[dfs.BlockID]
 	// counts holds the number of queued blocks per repair priority.
 	counts         [planner.NumPriorities]int64
 	missingReplOne int64                        // missing blocks with replication 1
@@ -104,26 +114,28 @@ func (q *lowRedundancyQueues) adjustQueuedBlockCount(id dfs.BlockID, level int, 
 }
 
 // setPriority moves a block to the queue for the given priority.
-func (q *lowRedundancyQueues) setPriority(id dfs.BlockID, r *blockRecord, level int, replOne bool) {
-	was := r.repairPriority()
-	if was != level {
-		if was != planner.PriorityNone {
-			q.adjustQueuedBlockCount(id, was, -1)
+func (q *lowRedundancyQueues) setPriority(id dfs.BlockID, record *blockRecord, level int, replOne bool) {
+	oldLevel := record.repairPriority()
+	if oldLevel != level {
+		if oldLevel != planner.PriorityNone {
+			q.adjustQueuedBlockCount(id, oldLevel, -1)
 		}
-		if was == planner.PriorityMissing && r.flags&flagMissingReplOne != 0 {
+		if oldLevel == planner.PriorityMissing && record.flags&flagMissingReplOne != 0 {
 			q.missingReplOne--
 		}
-		r.flags = r.flags&^(flagPriority|flagMissingReplOne) | uint32(level+1)
+
+		record.flags = record.flags&^(flagPriority|flagMissingReplOne) | uint32(level+1)
 		if level != planner.PriorityNone {
 			q.adjustQueuedBlockCount(id, level, 1)
 		}
 		if level == planner.PriorityMissing && replOne {
-			r.flags |= flagMissingReplOne
+			record.flags |= flagMissingReplOne
 			q.missingReplOne++
 		}
 	}
-	if level >= 0 && level < planner.PriorityMissing && r.flags&(flagQueued<<level) == 0 {
-		r.flags |= flagQueued << level
+
+	if level >= 0 && level < planner.PriorityMissing && record.flags&(flagQueued<<level) == 0 {
+		record.flags |= flagQueued << level
 		q.levels[level].Push(id)
 	}
 }
@@ -140,6 +152,7 @@ func (q *lowRedundancyQueues) setWaitReason(r *blockRecord, reason planner.WaitR
 func (m *Manager) RepairWaitReason(id dfs.BlockID) (reason planner.WaitReason) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	var blockBuf singleBlockBuffer
 	for _, b := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
 		if r := m.replicas.lookupRecord(b.ID); r != nil {

@@ -108,25 +108,36 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf("blockmanager: "+format, args...))
 		}
 	}
+
 	need(c.MinReplication > 0, "dfs.namenode.replication.min %d is not positive", c.MinReplication)
-	l := c.Liveness
-	need(l.Heartbeat > 0, "dfs.heartbeat.interval %v is not positive", l.Heartbeat)
-	need(l.Recheck >= 0, "dfs.namenode.heartbeat.recheck-interval %v is negative", l.Recheck)
-	need(l.Stale > 0, "dfs.namenode.stale.datanode.interval %v is not positive", l.Stale)
-	need(l.MaxPause >= 0, "the maximum pause %v is negative", l.MaxPause)
-	need(c.Place.LoadFactor > 0, "dfs.namenode.redundancy.considerLoad.factor %v is not positive", c.Place.LoadFactor)
-	need(c.Place.StaleRatio >= 0 && c.Place.StaleRatio <= 1, "dfs.namenode.write.stale.datanode.ratio %v is not between 0 and 1", c.Place.StaleRatio)
-	r := c.Repair
-	need(r.Interval > 0, "dfs.namenode.redundancy.interval.seconds %v is not positive", r.Interval)
-	need(r.WorkMultiplier > 0, "dfs.namenode.replication.work.multiplier.per.iteration %d is not positive", r.WorkMultiplier)
-	need(r.MaxStreamsHard >= r.MaxStreams, "dfs.namenode.replication.max-streams-hard-limit %d is below max-streams %d", r.MaxStreamsHard, r.MaxStreams)
-	need(r.PendingTimeout > 0, "dfs.namenode.reconstruction.pending.timeout-sec %v is not positive", r.PendingTimeout)
-	need(r.InvalidateLimit > 0, "dfs.block.invalidate.limit %d is not positive", r.InvalidateLimit)
-	need(r.DecommissionInterval > 0, "dfs.namenode.decommission.interval %v is not positive", r.DecommissionInterval)
-	f := c.Parity
-	need(f.Idle > 0, "redoubt.raid.encode.delay %v is not positive", f.Idle)
-	need(f.Streams > 0, "redoubt.raid.encode.streams %d is not positive", f.Streams)
-	need(f.Retry > 0, "redoubt.raid.encode.retry.interval %v is not positive", f.Retry)
+	liveness := c.Liveness
+	need(liveness.Heartbeat > 0, "dfs.heartbeat.interval %v is not positive", liveness.Heartbeat)
+	need(liveness.Recheck >= 0, "dfs.namenode.heartbeat.recheck-interval %v is negative", liveness.Recheck)
+	need(liveness.Stale > 0, "dfs.namenode.stale.datanode.interval %v is not positive", liveness.Stale)
+	need(liveness.MaxPause >= 0, "the maximum pause %v is negative", liveness.MaxPause)
+
+	need(c.Place.LoadFactor > 0,
+		"dfs.namenode.redundancy.considerLoad.factor %v is not positive", c.Place.LoadFactor)
+	need(c.Place.StaleRatio >= 0 && c.Place.StaleRatio <= 1,
+		"dfs.namenode.write.stale.datanode.ratio %v is not between 0 and 1", c.Place.StaleRatio)
+
+	repair := c.Repair
+	need(repair.Interval > 0, "dfs.namenode.redundancy.interval.seconds %v is not positive", repair.Interval)
+	need(repair.WorkMultiplier > 0,
+		"dfs.namenode.replication.work.multiplier.per.iteration %d is not positive", repair.WorkMultiplier)
+	need(repair.MaxStreamsHard >= repair.MaxStreams,
+		"dfs.namenode.replication.max-streams-hard-limit %d is below max-streams %d",
+		repair.MaxStreamsHard, repair.MaxStreams)
+	need(repair.PendingTimeout > 0,
+		"dfs.namenode.reconstruction.pending.timeout-sec %v is not positive", repair.PendingTimeout)
+	need(repair.InvalidateLimit > 0, "dfs.block.invalidate.limit %d is not positive", repair.InvalidateLimit)
+	need(repair.DecommissionInterval > 0,
+		"dfs.namenode.decommission.interval %v is not positive", repair.DecommissionInterval)
+
+	parity := c.Parity
+	need(parity.Idle > 0, "redoubt.raid.encode.delay %v is not positive", parity.Idle)
+	need(parity.Streams > 0, "redoubt.raid.encode.streams %d is not positive", parity.Streams)
+	need(parity.Retry > 0, "redoubt.raid.encode.retry.interval %v is not positive", parity.Retry)
 	return errors.Join(errs...)
 }
 
@@ -136,23 +147,27 @@ func (c Config) WithDefaults() Config {
 	c.DefaultReplication = cmp.Or(c.DefaultReplication, dfs.DefaultReplication)
 	c.MaintenanceMin = cmp.Or(c.MaintenanceMin, 1)
 	c.MaintenanceMin = max(0, c.MaintenanceMin)
+
 	c.Liveness.Heartbeat = cmp.Or(c.Liveness.Heartbeat, 3*time.Second)
 	c.Liveness.Recheck = cmp.Or(c.Liveness.Recheck, 5*time.Minute)
 	c.Liveness.Stale = cmp.Or(c.Liveness.Stale, 30*time.Second)
+
 	c.Place.LoadFactor = cmp.Or(c.Place.LoadFactor, 2)
 	c.Place.MinBlocks = cmp.Or(c.Place.MinBlocks, 1)
 	c.Place.StaleRatio = cmp.Or(c.Place.StaleRatio, 0.5)
-	r := &c.Repair
-	r.Interval = cmp.Or(r.Interval, 3*time.Second)
-	r.hasNoWorkLimit = r.hasNoWorkLimit || r.WorkMultiplier == 0
-	r.hasNoStreamLimit = r.hasNoStreamLimit || (r.MaxStreams == 0 && r.MaxStreamsHard == 0)
-	r.WorkMultiplier = cmp.Or(r.WorkMultiplier, 2)
-	r.MaxStreams = cmp.Or(r.MaxStreams, 2)
-	r.MaxStreamsHard = cmp.Or(r.MaxStreamsHard, max(4, r.MaxStreams))
-	r.PendingTimeout = cmp.Or(r.PendingTimeout, 5*time.Minute)
-	r.InvalidateLimit = cmp.Or(r.InvalidateLimit, 1000)
-	r.DecommissionInterval = cmp.Or(r.DecommissionInterval, 30*time.Second)
-	r.SweepInterval = cmp.Or(r.SweepInterval, 10*time.Minute)
+
+	repair := &c.Repair
+	repair.Interval = cmp.Or(repair.Interval, 3*time.Second)
+	repair.hasNoWorkLimit = repair.hasNoWorkLimit || repair.WorkMultiplier == 0
+	repair.hasNoStreamLimit = repair.hasNoStreamLimit || (repair.MaxStreams == 0 && repair.MaxStreamsHard == 0)
+	repair.WorkMultiplier = cmp.Or(repair.WorkMultiplier, 2)
+	repair.MaxStreams = cmp.Or(repair.MaxStreams, 2)
+	repair.MaxStreamsHard = cmp.Or(repair.MaxStreamsHard, max(4, repair.MaxStreams))
+	repair.PendingTimeout = cmp.Or(repair.PendingTimeout, 5*time.Minute)
+	repair.InvalidateLimit = cmp.Or(repair.InvalidateLimit, 1000)
+	repair.DecommissionInterval = cmp.Or(repair.DecommissionInterval, 30*time.Second)
+	repair.SweepInterval = cmp.Or(repair.SweepInterval, 10*time.Minute)
+
 	c.Parity.Idle = cmp.Or(c.Parity.Idle, 30*time.Second)
 	c.Parity.Streams = cmp.Or(c.Parity.Streams, 2)
 	c.Parity.Retry = cmp.Or(c.Parity.Retry, 30*time.Second)
@@ -178,7 +193,12 @@ func New(cfg Config, src Source) (*Manager, error) {
 	if src == nil {
 		return nil, errors.New("blockmanager: no source of block metadata")
 	}
-	m := &Manager{cfg: cfg.WithDefaults(), src: internalBlockSource{src}, rng: rand.New(rand.NewPCG(cfg.Seed, 0x9e3779b97f4a7c15))}
+
+	m := &Manager{
+		cfg: cfg.WithDefaults(),
+		src: internalBlockSource{src},
+		rng: rand.New(rand.NewPCG(cfg.Seed, 0x9e3779b97f4a7c15)),
+	}
 	m.randState.Store(cfg.Seed)
 	m.Reset()
 	return m, nil
@@ -203,13 +223,15 @@ func (c *Config) plannerSettings() planner.Settings {
 func (m *Manager) Reconfigure(change func(*Config)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := m.cfg
-	change(&c)
-	if err := c.Validate(); err != nil {
+
+	cfg := m.cfg
+	change(&cfg)
+	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	m.cfg = c
-	m.cluster.Settings = c.plannerSettings()
+
+	m.cfg = cfg
+	m.cluster.Settings = cfg.plannerSettings()
 	return nil
 }
 
@@ -220,15 +242,20 @@ func (m *Manager) LivenessSettings() Liveness {
 	return m.cfg.Liveness
 }
 
-// Reset discards the soft state, so that every DataNode must register again. A follower calls it after
-// installing an fsimage from another NameNode, because its records refer to the old namespace.
+// Reset discards the soft state, so that every DataNode must register again. A follower calls it
+// after installing an fsimage from another NameNode, because its records refer to the old
+// namespace.
 func (m *Manager) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.softState = softState{
 		registry: nodeRegistry{
-			nodes: map[string]*node{}, byAddr: map[string]*node{}, racks: map[string]*rack{},
-			byHost: map[netip.Addr][]*node{}, byName: map[string][]*node{},
+			nodes:  map[string]*node{},
+			byAddr: map[string]*node{},
+			racks:  map[string]*rack{},
+			byHost: map[netip.Addr][]*node{},
+			byName: map[string][]*node{},
 		},
 		cluster:        planner.Cluster{Settings: m.cfg.plannerSettings(), Racks: map[string]int{}},
 		replicas:       blocksMap{corrupt: map[dfs.BlockID][]corruptReplica{}},
@@ -240,10 +267,17 @@ func (m *Manager) Reset() {
 			delayed:       m.cfg.DelaysRepairs,
 			repairs:       map[dfs.BlockID]*operation{},
 			failedRepairs: map[dfs.BlockID]failedRepairs{},
-			pending:       operationTable{byID: map[uint64]*operation{}, byKey: map[operationKey]*operation{}},
+			pending: operationTable{
+				byID:  map[uint64]*operation{},
+				byKey: map[operationKey]*operation{},
+			},
 		},
 		grouped: groupState{inPlace: map[dfs.BlockID]*storage{}},
-		mover:   replicaMover{m: m, blocks: map[dfs.BlockID]*pendingMove{}, tickets: map[uint64]TicketProgress{}},
+		mover: replicaMover{
+			m:       m,
+			blocks:  map[dfs.BlockID]*pendingMove{},
+			tickets: map[uint64]TicketProgress{},
+		},
 		standby: standbyState{m: m, enabled: m.standby.enabled},
 	}
 	m.groups = raidgroup.New(m.cfg.Parity, &m.cluster, m.cfg.Seed, m.src, groupAdapter{m})
@@ -273,6 +307,7 @@ func (m *Manager) SetStartupMode(now time.Time, on bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	if m.startup == on {
 		return
 	}

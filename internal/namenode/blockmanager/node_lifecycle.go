@@ -19,50 +19,52 @@ import (
 // port. Each of its storages must then send a full block report.
 //
 // Its pending commands and transfers are cancelled, because its process may have restarted.
-func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
+func (m *Manager) RegisterDataNode(now time.Time, reg *Registration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 
 	absent := map[string]absentVolume{}
-	if old := m.registry.byAddr[dataNodeAddressKey(r.Node)]; old != nil && old.ID.UUID != r.Node.UUID {
+	if old := m.registry.byAddr[dataNodeAddressKey(reg.Node)]; old != nil && old.ID.UUID != reg.Node.UUID {
 		m.removeNode(old)
 		maps.Copy(absent, old.absent)
 	}
 
-	n, racks := m.registry.nodes[r.Node.UUID], len(m.cluster.Racks)
+	n, racks := m.registry.nodes[reg.Node.UUID], len(m.cluster.Racks)
 	if n == nil {
 		n = &node{Node: planner.Node{Admin: dfs.AdminNormal}, operations: map[*operation]struct{}{}}
-		m.registry.nodes[r.Node.UUID] = n
+		m.registry.nodes[reg.Node.UUID] = n
 	} else {
 		m.registry.removeFromAddrIndexes(n)
 		m.failPendingCommands(n)
 		if !n.Alive && n.Admin == dfs.AdminDecommissioned {
-			n.Admin = dfs.AdminNormal // it may have been given up before its blocks were copied, so start over
+			// The DataNode may have been given up before its blocks were copied, so start over.
+			n.Admin = dfs.AdminNormal
 		}
 		m.removeLiveNode(n)
 	}
 
 	maps.Copy(absent, n.absent)
 	n.absent = absent
-	n.ID = r.Node
-	n.IsHadoop = r.IsHadoop
+	n.ID = reg.Node
+	n.IsHadoop = reg.IsHadoop
 	n.RegisteredAt, n.requests.since = now, now
-	n.incarnation = r.Incarnation
-	n.addr, _ = netip.ParseAddr(r.Node.IP) // an unparsable IP becomes the zero address, which matches no client
+	n.incarnation = reg.Incarnation
+	// An unparsable IP becomes the zero address, which matches no client.
+	n.addr, _ = netip.ParseAddr(reg.Node.IP)
 	n.LastHeartbeat, n.silentSince = now, now
 	n.Connection = planner.Connected
 	// A DataNode always sends a full report after registering, which makes up for all requests.
 	n.reportedUnknownBlocks, n.requests.wanted = false, n.requests.sent
-	n.Unsettled = r.Unsettled
-	n.maxLevel = r.MaxLevel
-	n.info = &dfs.DataNodeInfo{SoftwareVersion: r.SoftwareVersion, StartedUnixMilli: now.UnixMilli()}
+	n.Unsettled = reg.Unsettled
+	n.maxLevel = reg.MaxLevel
+	n.info = &dfs.DataNodeInfo{SoftwareVersion: reg.SoftwareVersion, StartedUnixMilli: now.UnixMilli()}
 
 	m.registry.addToAddrIndexes(n)
-	m.addLiveNode(n, r.Location)
+	m.addLiveNode(n, reg.Location)
 	m.scanAllBlocksIfRackWasAdded(racks)
 
-	m.updateStorages(n, r.Storages)
+	m.updateStorages(n, reg.Storages)
 	m.recordObservations(n, &Heartbeat{})
 	for _, s := range n.storages {
 		s.FullyReported = false
@@ -71,22 +73,23 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 		m.quarantined.clearStorage(s)
 	}
 	m.updateAwaitingBlockReportFlag(n)
-	m.setAdminState(n, r.Admin)
+	m.setAdminState(n, reg.Admin)
 	m.refreshDatanodeInfo(n)
 }
 
 // addLiveNode adds a DataNode to the live set and to its rack.
-func (m *Manager) addLiveNode(n *node, name string) {
-	name = cmp.Or(name, DefaultRack)
-	r := m.registry.racks[name]
-	if r == nil {
-		r = &rack{}
-		m.registry.racks[name] = r
+func (m *Manager) addLiveNode(n *node, rackName string) {
+	rackName = cmp.Or(rackName, DefaultRack)
+	nodeRack := m.registry.racks[rackName]
+	if nodeRack == nil {
+		nodeRack = &rack{}
+		m.registry.racks[rackName] = nodeRack
 	}
-	n.Rack = name
-	n.rack = r
-	n.rackPos = len(r.nodes)
-	r.nodes = append(r.nodes, n)
+	n.Rack = rackName
+	n.rack = nodeRack
+	n.rackPos = len(nodeRack.nodes)
+	nodeRack.nodes = append(nodeRack.nodes, n)
+
 	n.Alive, n.livePos = true, len(m.registry.live)
 	m.registry.live = append(m.registry.live, n)
 	m.cluster.Nodes = append(m.cluster.Nodes, &n.Node)
@@ -96,10 +99,10 @@ func (m *Manager) addLiveNode(n *node, name string) {
 
 // scanAllBlocksIfRackWasAdded evaluates all blocks if there are more racks than before, and blocks
 // can now spread over more of them.
-func (m *Manager) scanAllBlocksIfRackWasAdded(before int) {
+func (m *Manager) scanAllBlocksIfRackWasAdded(racksBefore int) {
 	racks := len(m.cluster.Racks)
 	hasGroups := m.groups.ParityReplicaCount() > 0 || m.replicas.internalBlocks > 0
-	if racks > before && (racks == 2 || (hasGroups && before <= smallClusterSize)) {
+	if racks > racksBefore && (racks == 2 || (hasGroups && racksBefore <= smallClusterSize)) {
 		m.startRedundancyScan()
 	}
 }
@@ -112,17 +115,19 @@ func (m *Manager) removeLiveNode(n *node) {
 	}
 	n.Alive = false
 	m.forgetPeerObservations(n)
+
 	last := m.registry.live[len(m.registry.live)-1]
 	m.registry.live[n.livePos], last.livePos = last, n.livePos
 	m.registry.live = m.registry.live[:len(m.registry.live)-1]
 	m.cluster.Nodes[n.livePos] = &last.Node
 	m.cluster.Nodes = m.cluster.Nodes[:len(m.registry.live)]
 	m.recountNode(n)
-	r := n.rack
-	last = r.nodes[len(r.nodes)-1]
-	r.nodes[n.rackPos], last.rackPos = last, n.rackPos
-	r.nodes = r.nodes[:len(r.nodes)-1]
-	if len(r.nodes) == 0 {
+
+	nodeRack := n.rack
+	last = nodeRack.nodes[len(nodeRack.nodes)-1]
+	nodeRack.nodes[n.rackPos], last.rackPos = last, n.rackPos
+	nodeRack.nodes = nodeRack.nodes[:len(nodeRack.nodes)-1]
+	if len(nodeRack.nodes) == 0 {
 		delete(m.registry.racks, n.Rack)
 	}
 }
@@ -138,11 +143,11 @@ func (m *Manager) updateStorages(n *node, reports []dfs.StorageReport) (added bo
 		}
 	}
 
-	for _, r := range reports {
-		if r.Failed || r.UUID == "" {
+	for _, report := range reports {
+		if report.Failed || report.UUID == "" {
 			continue
 		}
-		s := n.storageByUUID(r.UUID)
+		s := n.storageByUUID(report.UUID)
 		if s == nil {
 			if len(n.storages) >= maxVolumes {
 				break
@@ -152,10 +157,11 @@ func (m *Manager) updateStorages(n *node, reports []dfs.StorageReport) (added bo
 				continue
 			}
 			added = true
-			delete(n.absent, r.UUID)
+			delete(n.absent, report.UUID)
 		}
-		s.Report = r
+		s.Report = report
 	}
+
 	m.updateAwaitingBlockReportFlag(n)
 	return added
 }
@@ -178,7 +184,7 @@ func (m *Manager) markStorageFailed(s *storage) {
 	m.quarantined.clearStorage(s)
 
 	n := s.node
-	n.storages = slices.DeleteFunc(n.storages, func(o *storage) bool { return o == s })
+	n.storages = slices.DeleteFunc(n.storages, func(other *storage) bool { return other == s })
 	n.Volumes = slices.DeleteFunc(n.Volumes, func(v *planner.Volume) bool { return v.Lost })
 	m.updateAwaitingBlockReportFlag(n)
 	m.startReplicaRemoval(s)
@@ -203,7 +209,8 @@ func (m *Manager) finishReplicaRemovalIfDone(s *storage) {
 // markDataNodeDead declares a DataNode dead. Its replicas are lost, unless it is in maintenance and
 // expected to return with them.
 //
-//	no heartbeat for 30 s       stale: its replicas count, but it is read last and justifies no deletion
+//	no heartbeat for 30 s       stale: its replicas count, but it is read last and justifies no
+//	                            deletion
 //	no heartbeat for 10.5 min   dead: its replicas are lost and re-replicated from other nodes
 //	it returns                  it registers and reports, and excess replicas are deleted
 func (m *Manager) markDataNodeDead(n *node) {
@@ -216,6 +223,7 @@ func (m *Manager) markDataNodeDead(n *node) {
 			m.popInvalidation(n)
 		}
 	}
+
 	m.dropLostRepairTargets(n)
 	m.failPendingCommands(n)
 	m.groups.StopGroupingOnNode(&n.Node)
@@ -236,6 +244,7 @@ func (m *Manager) RemoveNodes(now time.Time, match func(dfs.DataNodeID) bool) []
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	var removed []dfs.DataNodeID
 	for _, n := range m.registry.nodes {
 		if match(n.ID) {
@@ -248,48 +257,50 @@ func (m *Manager) RemoveNodes(now time.Time, match func(dfs.DataNodeID) bool) []
 
 // Heartbeat processes a DataNode's heartbeat and returns its pending commands. It returns
 // dfs.UnregisteredDataNode for an unknown or dead DataNode, which must register again.
-func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, error) {
+func (m *Manager) Heartbeat(now time.Time, beat *Heartbeat) ([]protocol.Command, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	n, err := m.registry.liveNode(h.UUID)
+
+	n, err := m.registry.liveNode(beat.UUID)
 	if err != nil {
 		return nil, err
 	}
 
 	n.LastHeartbeat, n.silentSince = now, now
-	more, before := h.FailedVolumes > n.failedVolumes, n.info.Capacity
-	n.Xceivers, n.failedVolumes = h.Xceivers, h.FailedVolumes
-	n.incarnation = cmp.Or(h.Incarnation, n.incarnation)
+	hasNewFailure := beat.FailedVolumes > n.failedVolumes
+	capacityBefore := n.info.Capacity
+	n.Xceivers, n.failedVolumes = beat.Xceivers, beat.FailedVolumes
+	n.incarnation = cmp.Or(beat.Incarnation, n.incarnation)
 	if !slices.ContainsFunc(n.storages, (*storage).owesFullReport) {
 		n.requests.since, n.requests.reminders = now, 0
 	}
 
 	// Request a block report for a new or returned storage, since the DataNode may not know that
 	// the NameNode dropped it. A Hadoop DataNode sends one unprompted.
-	if m.updateStorages(n, h.Storages) && !n.IsHadoop {
+	if m.updateStorages(n, beat.Storages) && !n.IsHadoop {
 		n.requestFullReport()
 	}
-	m.recordObservations(n, h)
+	m.recordObservations(n, beat)
 	m.expireAbsentVolumes(n)
 
 	info := m.refreshDatanodeInfo(n)
 	if n.failedVolumes == 0 {
 		n.lostCapacity = 0
-	} else if more {
-		n.lostCapacity += max(0, before-info.Capacity)
+	} else if hasNewFailure {
+		n.lostCapacity += max(0, capacityBefore-info.Capacity)
 	}
-	info.CacheCapacity, info.CacheUsed = h.CacheCapacity, h.CacheUsed
+	info.CacheCapacity, info.CacheUsed = beat.CacheCapacity, beat.CacheUsed
 
-	if h.Lifeline {
+	if beat.Lifeline {
 		return nil, nil
 	}
-	n.Unsettled = n.Unsettled && !h.Settled
+	n.Unsettled = n.Unsettled && !beat.Settled
 	if n.Unsettled && (n.IsHadoop || now.Sub(m.standby.activeSince) > settleTimeout) {
 		return []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}, nil
 	}
 
-	m.compareDigests(n, h)
+	m.compareDigests(n, beat)
 	m.refillTransfers(n)
 	return m.takeHeartbeatCommands(n), nil
 }
@@ -304,6 +315,7 @@ func (m *Manager) refreshDatanodeInfo(n *node) *dfs.DataNodeInfo {
 	info.Xceivers = n.Xceivers
 	info.FailedVolumes = n.failedVolumes
 	info.LastUpdate, info.LastUpdateMono = n.LastHeartbeat.UnixMilli(), m.monotonicMillis(n.LastHeartbeat)
+
 	info.Capacity = 0
 	info.Used = 0
 	info.NonDFSUsed = 0
@@ -311,15 +323,16 @@ func (m *Manager) refreshDatanodeInfo(n *node) *dfs.DataNodeInfo {
 	info.PoolUsed = 0
 	var blocks int64
 	for _, s := range n.storages {
-		r := &s.Report
-		info.Capacity += r.Capacity
-		info.Used += r.Used
-		info.NonDFSUsed += r.NonDFS
-		info.Remaining += r.Remaining
-		info.PoolUsed += r.PoolUsed
+		report := &s.Report
+		info.Capacity += report.Capacity
+		info.Used += report.Used
+		info.NonDFSUsed += report.NonDFS
+		info.Remaining += report.Remaining
+		info.PoolUsed += report.PoolUsed
 		blocks += s.blocks
 	}
 	info.Blocks = uint32(min(blocks, 1<<32-1))
+
 	n.info = &info
 	m.recountNode(n)
 	return n.info
@@ -349,6 +362,7 @@ func (m *Manager) setAdminState(n *node, want dfs.AdminState) {
 		want == dfs.AdminEnteringMaintenance && n.Admin == dfs.AdminInMaintenance:
 		return
 	}
+
 	wasDown := n.Admin == dfs.AdminInMaintenance && !n.Alive
 	racks := len(m.cluster.Racks)
 	n.Admin = want
@@ -356,9 +370,11 @@ func (m *Manager) setAdminState(n *node, want dfs.AdminState) {
 	if len(m.cluster.Racks) != racks && min(racks, len(m.cluster.Racks)) <= smallClusterSize {
 		m.startRedundancyScan()
 	}
+
 	if wasDown && n.rack != nil {
 		m.markDataNodeDead(n)
 	}
+
 	// As in HDFS, this is how an administrator gives up a DataNode that is already dead.
 	if !n.Alive && n.isLeavingService() {
 		n.markOutOfService()
@@ -394,13 +410,14 @@ func (m *Manager) Node(uuid string) *dfs.DataNodeInfo {
 func (m *Manager) StorageReports(typ dfs.DataNodeReportType) []dfs.DataNodeStorageReport {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	var list []dfs.DataNodeStorageReport
 	for _, n := range m.registry.nodesOfReportType(typ) {
-		r := dfs.DataNodeStorageReport{Node: *n.info}
+		report := dfs.DataNodeStorageReport{Node: *n.info}
 		for _, s := range n.storages {
-			r.Storages = append(r.Storages, s.Report)
+			report.Storages = append(report.Storages, s.Report)
 		}
-		list = append(list, r)
+		list = append(list, report)
 	}
 	return list
 }

@@ -48,7 +48,8 @@ func (r *nodeRegistry) removeFromAddrIndexes(n *node) {
 }
 
 func removeFromIndex[K comparable](index map[K][]*node, key K, n *node) {
-	if index[key] = slices.DeleteFunc(index[key], func(o *node) bool { return o == n }); len(index[key]) == 0 {
+	index[key] = slices.DeleteFunc(index[key], func(other *node) bool { return other == n })
+	if len(index[key]) == 0 {
 		delete(index, key)
 	}
 }
@@ -67,6 +68,7 @@ func (r *nodeRegistry) liveNodeByName(name string) *node {
 	if err != nil {
 		host = name
 	}
+
 	addr, _ := netip.ParseAddr(host)
 	for _, n := range slices.Concat(r.byHost[addr], r.byName[hostNameKey(host)]) {
 		if n.Alive && n.ID.MatchesHostName(name) {
@@ -104,6 +106,7 @@ func (r *nodeRegistry) storageForBlockReport(uuid, volume string) (*storage, err
 	if err != nil {
 		return nil, err
 	}
+
 	s := n.storageByUUID(volume)
 	if s == nil {
 		return nil, dfs.Errorf(dfs.UnregisteredDataNode, "DataNode %s has no volume %s", uuid, volume)
@@ -120,23 +123,24 @@ func (r *nodeRegistry) haveAllNodesSentBlockReports() bool { return r.totals.rep
 func (r *nodeRegistry) nodesOfReportType(typ dfs.DataNodeReportType) []*node {
 	var list []*node
 	for _, n := range r.nodes {
-		ok := true
+		isSelected := true
 		switch typ {
 		case dfs.ReportLive:
-			ok = n.Alive
+			isSelected = n.Alive
 		case dfs.ReportDead:
-			ok = !n.Alive
+			isSelected = !n.Alive
 		case dfs.ReportDecommissioning:
-			ok = n.Admin == dfs.AdminDecommissioning
+			isSelected = n.Admin == dfs.AdminDecommissioning
 		case dfs.ReportEnteringMaintenance:
-			ok = n.Admin == dfs.AdminEnteringMaintenance
+			isSelected = n.Admin == dfs.AdminEnteringMaintenance
 		case dfs.ReportInMaintenance:
-			ok = n.Admin == dfs.AdminInMaintenance
+			isSelected = n.Admin == dfs.AdminInMaintenance
 		}
-		if ok {
+		if isSelected {
 			list = append(list, n)
 		}
 	}
+
 	sort.Slice(list, func(i, j int) bool {
 		a, b := list[i], list[j]
 		if c := a.addr.Compare(b.addr); c != 0 {

@@ -36,35 +36,39 @@ type nodeShare struct {
 	planner.Membership
 }
 
-func (t *nodeTotals) add(o *nodeTotals, sign int64) {
-	t.capacity += sign * o.capacity
-	t.used += sign * o.used
-	t.nonDFSUsed += sign * o.nonDFSUsed
-	t.remaining += sign * o.remaining
-	t.poolUsed += sign * o.poolUsed
-	t.inServiceStreams += sign * o.inServiceStreams
-	t.reporting += sign * o.reporting
-	t.reported += sign * o.reported
-	t.uuidHashes += sign * o.uuidHashes
+func (t *nodeTotals) add(other *nodeTotals, sign int64) {
+	t.capacity += sign * other.capacity
+	t.used += sign * other.used
+	t.nonDFSUsed += sign * other.nonDFSUsed
+	t.remaining += sign * other.remaining
+	t.poolUsed += sign * other.poolUsed
+	t.inServiceStreams += sign * other.inServiceStreams
+	t.reporting += sign * other.reporting
+	t.reported += sign * other.reported
+	t.uuidHashes += sign * other.uuidHashes
 }
 
-func (n *node) computeShare() (s nodeShare) {
+func (n *node) computeShare() (share nodeShare) {
 	if !n.Alive {
-		return s
+		return share
 	}
-	s.uuidHashes = int64(xxhash.Sum64String(n.ID.UUID))
-	s.Membership = n.Membership()
-	if i := n.info; n.InService() {
-		s.capacity, s.remaining = i.Capacity, i.Remaining
-		s.used, s.nonDFSUsed, s.poolUsed = i.Used, i.NonDFSUsed, i.PoolUsed
-		s.inServiceStreams = int64(n.Xceivers)
+
+	share.uuidHashes = int64(xxhash.Sum64String(n.ID.UUID))
+	share.Membership = n.Membership()
+	if info := n.info; n.InService() {
+		share.capacity, share.remaining = info.Capacity, info.Remaining
+		share.used = info.Used
+		share.nonDFSUsed = info.NonDFSUsed
+		share.poolUsed = info.PoolUsed
+		share.inServiceStreams = int64(n.Xceivers)
 	}
+
 	if n.Reporting {
-		s.reporting = 1
+		share.reporting = 1
 	} else if len(n.storages) > 0 { // a Hadoop DataNode registers without them
-		s.reported = 1
+		share.reported = 1
 	}
-	return s
+	return share
 }
 
 // recountNode updates the totals after a change of n.
@@ -72,11 +76,12 @@ func (m *Manager) recountNode(n *node) {
 	share := n.computeShare()
 	m.registry.totals.add(&n.counted.nodeTotals, -1)
 	m.registry.totals.add(&share.nodeTotals, 1)
+
 	if share.Membership != n.counted.Membership {
 		before := m.cluster.InServiceNodes
 		m.cluster.CountMember(n.counted.Membership, -1)
 		m.cluster.CountMember(share.Membership, 1)
-		if now := m.cluster.InServiceNodes; now != before && min(now, before) <= smallClusterSize {
+		if after := m.cluster.InServiceNodes; after != before && min(after, before) <= smallClusterSize {
 			m.sweep.isResized = true
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// This file derives the planner.Health of DataNodes and volumes from the observations in heartbeats.
+// This file derives the planner.Health of DataNodes and volumes from the
+// observations in heartbeats.
 //
 // A failed exchange between two DataNodes proves nothing: a client may have provoked it, and it
 // does not show which end is at fault. So it only puts their link under test. The source then
@@ -21,7 +22,8 @@ import (
 //	3rd                the end with more such links is isolated, and thus suspect
 //	5th                a tie no longer waits for the tests of the other links
 //
-// Every broken link has an isolated end, so the other DataNodes can form pipelines among themselves.
+// Every broken link has an isolated end, so the other DataNodes can form pipelines
+// among themselves.
 
 const (
 	probesToCountLink = 2
@@ -50,21 +52,23 @@ type link struct {
 }
 
 // recordObservations processes the observations in a heartbeat of n.
-func (m *Manager) recordObservations(n *node, h *Heartbeat) {
-	o := &h.Observed
-	n.stalls, n.slowDisks = o.Stalls, h.SlowDisks
+func (m *Manager) recordObservations(n *node, beat *Heartbeat) {
+	observed := &beat.Observed
+	n.stalls, n.slowDisks = observed.Stalls, beat.SlowDisks
 	for _, s := range n.storages {
 		m.updateVolumeHealth(s)
 	}
-	m.setSlowPeers(n, h.SlowPeers)
-	for _, result := range o.Probes {
+
+	m.setSlowPeers(n, beat.SlowPeers)
+	for _, result := range observed.Probes {
 		if l := n.findLinkTo(m.registry.byAddr[result.Peer]); l != nil {
 			m.recordProbe(l, result.IsReachable)
 		}
 	}
-	for _, addr := range o.DoubtedPeers {
+	for _, addr := range observed.DoubtedPeers {
 		m.testLink(n, m.registry.byAddr[addr])
 	}
+
 	n.updateHealth()
 }
 
@@ -82,6 +86,7 @@ func (m *Manager) updateVolumeHealth(s *storage) {
 			s.Observed = planner.Suspect
 		}
 	}
+
 	if s.Observed == planner.Down && before != planner.Down {
 		m.failOperationsOnVolume(s)
 	}
@@ -95,6 +100,7 @@ func (n *node) updateHealth() {
 		byHealth := func(a, b *planner.Volume) int { return cmp.Compare(a.Observed, b.Observed) }
 		n.Observed = slices.MinFunc(n.Volumes, byHealth).Observed
 	}
+
 	if n.IsIsolated || len(n.slowFor) > 0 || n.Connection == planner.Disconnected {
 		n.Observed = max(n.Observed, planner.Suspect)
 	}
@@ -116,13 +122,15 @@ func (m *Manager) RecordConnection(uuid string, state planner.Connection) {
 // setSlowPeers replaces the DataNodes that n reports as slow. It ignores unknown addresses.
 func (m *Manager) setSlowPeers(n *node, addrs []string) {
 	for _, peer := range n.slowPeers {
-		peer.slowFor = slices.DeleteFunc(peer.slowFor, func(o *node) bool { return o == n })
+		peer.slowFor = slices.DeleteFunc(peer.slowFor, func(other *node) bool { return other == n })
 		peer.updateHealth()
 	}
+
 	n.slowPeers = nil
 	for _, addr := range addrs {
 		if peer := m.registry.byAddr[addr]; peer != nil && peer != n {
-			n.slowPeers, peer.slowFor = append(n.slowPeers, peer), append(peer.slowFor, n)
+			n.slowPeers = append(n.slowPeers, peer)
+			peer.slowFor = append(peer.slowFor, n)
 			peer.updateHealth()
 		}
 	}
@@ -173,10 +181,13 @@ func (m *Manager) recordProbe(l *link, isReachable bool) {
 		l.remove()
 		return
 	}
-	if l.failures++; l.failures == 1 {
+
+	l.failures++
+	if l.failures == 1 {
 		l.firstFailure = m.now
 		m.testControlLinks(l)
 	}
+
 	// A DataNode that has merely stopped must not count against those that fail to reach it.
 	l.isBroken = l.failures >= probesToCountLink && !l.to.LastHeartbeat.Before(l.firstFailure)
 	l.updateHealthOfNeighbors()
@@ -186,6 +197,7 @@ func (m *Manager) recordProbe(l *link, isReachable bool) {
 // and whether others reach its target.
 func (m *Manager) testControlLinks(l *link) {
 	m.testLink(l.to, l.from)
+
 	live := m.registry.live
 	start := m.rng.IntN(len(live))
 	for i := range min(len(live), maxLinks) {
@@ -211,11 +223,11 @@ func (l *link) remove() {
 func (l *link) updateHealthOfNeighbors() {
 	for _, n := range []*node{l.from, l.to} {
 		n.updateHealth()
-		for _, o := range n.links {
-			if o.from == n {
-				o.to.updateHealth()
+		for _, other := range n.links {
+			if other.from == n {
+				other.to.updateHealth()
 			} else {
-				o.from.updateHealth()
+				other.from.updateHealth()
 			}
 		}
 	}
@@ -234,16 +246,19 @@ func (n *node) findBlamingLink() *link {
 // chooseBlamedEnd returns the end of l that has more broken links. A tie goes against the target,
 // as most firewalls filter incoming connections. A pair of links blames only one DataNode.
 //
-// Either choice is a guess. For two more probes, it therefore returns nil while a control link, whose
-// test began later, may still break the tie.
+// Either choice is a guess. For two more probes, it therefore returns nil while a control link,
+// whose test began later, may still break the tie.
 func (l *link) chooseBlamedEnd() *node {
 	isBroken := func(o *link) bool { return o != nil && o.isBroken }
-	order := cmp.Compare(l.from.countLinks(isBroken), l.to.countLinks(isBroken))
 	isUndecided := func(o *link) bool { return !o.isBroken }
-	if order == 0 && l.failures < probesToBlameLink+probesToCountLink &&
-		l.from.countLinks(isUndecided)+l.to.countLinks(isUndecided) > 0 {
+
+	order := cmp.Compare(l.from.countLinks(isBroken), l.to.countLinks(isBroken))
+	mayWait := order == 0 && l.failures < probesToBlameLink+probesToCountLink
+	if mayWait && l.from.countLinks(isUndecided)+l.to.countLinks(isUndecided) > 0 {
 		return nil
 	}
+
+	// If the link is broken in both directions, the UUIDs decide, so that both blame the same end.
 	if order == 0 && isBroken(l.to.findLinkTo(l.from)) {
 		order = cmp.Compare(l.from.ID.UUID, l.to.ID.UUID)
 	}
@@ -263,13 +278,14 @@ func (m *Manager) NodeHealth(uuid string) planner.Health {
 	return planner.Failed
 }
 
-// MarkIsolatedMembers marks the members of a pipeline that are to blame for a broken link as suspect.
-// A DataNode that is cut off from the NameNode too reports no probes, so it also marks a member that
-// is the only one out of contact.
+// MarkIsolatedMembers marks the members of a pipeline that are to blame for a broken link as
+// suspect. A DataNode that is cut off from the NameNode too reports no probes, so a member is also
+// marked if it is the only one out of contact.
 func (m *Manager) MarkIsolatedMembers(now time.Time, pipeline []dfs.ReplicaLoc) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	var outOfContact []int
 	for i, loc := range pipeline {
 		n := m.registry.nodes[loc.Node.UUID]
@@ -278,6 +294,7 @@ func (m *Manager) MarkIsolatedMembers(now time.Time, pipeline []dfs.ReplicaLoc) 
 			outOfContact = append(outOfContact, i)
 		}
 	}
+
 	if len(outOfContact) == 1 {
 		pipeline[outOfContact[0]].Suspect = true
 	}
@@ -315,6 +332,7 @@ func (m *Manager) SlowNodes() (list []SlowNode) {
 		if len(n.slowFor)+len(n.slowDisks) == 0 {
 			continue
 		}
+
 		slow := SlowNode{Node: *n.info, Disks: n.slowDisks}
 		for _, peer := range n.slowFor {
 			slow.ReportedBy = append(slow.ReportedBy, peer.ID.TransferAddr())

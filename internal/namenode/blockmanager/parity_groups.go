@@ -41,25 +41,30 @@ func (m *Manager) ScheduleParityEncode(now time.Time, plan raidgroup.Plan, id df
 // ProcessEncodeResult processes a DataNode's report that it has encoded a parity block or
 // reconstructed a lost block. After an encoding it returns the new parity group, which the caller
 // must write to the edit log. After a reconstruction it returns nil.
-func (m *Manager) ProcessEncodeResult(now time.Time, r *protocol.ReconstructionResult) (*raidgroup.EncodedGroup, error) {
-	g, unlock := m.lockParityGroups(now)
+func (m *Manager) ProcessEncodeResult(
+	now time.Time, res *protocol.ReconstructionResult,
+) (*raidgroup.EncodedGroup, error) {
+	groups, unlock := m.lockParityGroups(now)
 	defer unlock()
-	n := m.registry.nodes[r.UUID]
+	n := m.registry.nodes[res.UUID]
 	if n == nil {
 		return nil, nil
 	}
-	op := m.pending.find(protocol.CmdReconstruct, n, r.Block.ID)
-	if op == nil || m.repairs[r.Block.ID] == op {
-		m.processDigestVerification(n, r)
-		m.processReconstructionResult(n, op, r)
+
+	// Only the result of an encoding has a pending command that is not a repair.
+	op := m.pending.find(protocol.CmdReconstruct, n, res.Block.ID)
+	if op == nil || m.repairs[res.Block.ID] == op {
+		m.processDigestVerification(n, res)
+		m.processReconstructionResult(n, op, res)
 		return nil, nil
 	}
+
 	m.removePendingOperation(op)
-	var v *planner.Volume
-	if s := n.storageByUUID(r.Storage); s != nil {
-		v = &s.Volume
+	var volume *planner.Volume
+	if s := n.storageByUUID(res.Storage); s != nil {
+		volume = &s.Volume
 	}
-	return g.ProcessEncodeResult(r, v)
+	return groups.ProcessEncodeResult(res, volume)
 }
 
 // ParityGroupChanged notifies the Manager of a parity group change that is now in the edit log.

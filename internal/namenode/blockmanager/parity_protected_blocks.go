@@ -35,32 +35,35 @@ func (g *groupState) healthCountersForBlock(r *blockRecord) *groupCounters {
 	return &g.blocks
 }
 
-func (m *Manager) updateParityGroupMembershipFlags(id dfs.BlockID, r *blockRecord, f protocol.BlockMeta) {
+func (m *Manager) updateParityGroupMembershipFlags(id dfs.BlockID, record *blockRecord, meta protocol.BlockMeta) {
 	var want uint32
-	if f.Group != 0 {
+	if meta.Group != 0 {
 		want = flagGroup
 	}
-	if f.Kind != protocol.BlockOfFile {
+	if meta.Kind != protocol.BlockOfFile {
 		want |= flagNoFile
 	}
-	if f.Kind == protocol.BlockOfParity {
+	if meta.Kind == protocol.BlockOfParity {
 		want |= flagParity
 	}
-	was := r.flags & kindFlags
+
+	was := record.flags & kindFlags
 	if was == want {
 		return
 	}
-	r.flags = r.flags&^kindFlags | want
+
+	record.flags = record.flags&^kindFlags | want
 	if (was^want)&flagParity != 0 {
 		var buf slotBuffer
-		for _, sl := range m.replicas.appendReplicaSlots(buf[:0], r) {
-			m.adjustNodeParityBlockCount(r, m.replicas.storageOfReplica(sl), 1)
+		for _, slot := range m.replicas.appendReplicaSlots(buf[:0], record) {
+			m.adjustNodeParityBlockCount(record, m.replicas.storageOfReplica(slot), 1)
 		}
 	}
+
 	if want&flagGroup == 0 {
-		m.grouped.clearHealthFlags(r)
+		m.grouped.clearHealthFlags(record)
 	}
-	m.recomputeBlockSafeFlag(id, r, f.State == protocol.BlockCompleted)
+	m.recomputeBlockSafeFlag(id, record, meta.State == protocol.BlockCompleted)
 }
 
 // adjustNodeParityBlockCount adds delta to the count of parity replicas on the DataNode of s. It
@@ -77,6 +80,7 @@ func (g *groupState) setHealthFlag(r *blockRecord, bit uint32, on bool) {
 	if (r.flags&bit != 0) == on {
 		return
 	}
+
 	r.flags ^= bit
 	switch bit {
 	case flagDegraded:
@@ -98,49 +102,61 @@ func (g *groupState) setHealthFlag(r *blockRecord, bit uint32, on bool) {
 
 // clearHealthFlags clears all flags that setHealthFlag manages.
 func (g *groupState) clearHealthFlags(r *blockRecord) {
-	for _, bit := range []uint32{flagDegraded, flagLost, flagStuck, flagLow, flagHighest, flagGroupCorrupt, flagMissing} {
+	flags := []uint32{flagDegraded, flagLost, flagStuck, flagLow, flagHighest, flagGroupCorrupt, flagMissing}
+	for _, bit := range flags {
 		g.setHealthFlag(r, bit, false)
 	}
 }
 
 // updateGroupHealthFlags recomputes flags such as flagDegraded and flagLost for a block of a parity
-// group or block group. The repair priority and wait reason in r must be up to date.
-func (m *Manager) updateGroupHealthFlags(s *planner.Stripe, b *planner.Block, r *blockRecord) {
-	g := &m.grouped
-	m.updateGroupSafeFlag(s, b, r)
+// group or block group. The repair priority and wait reason in record must be up to date.
+func (m *Manager) updateGroupHealthFlags(stripe *planner.Stripe, b *planner.Block, record *blockRecord) {
+	grouped := &m.grouped
+	m.updateGroupSafeFlag(stripe, b, record)
+
 	awaited := b.Count(planner.Awaited) > 0 && b.Count(planner.Pending) == 0
-	g.setHealthFlag(r, flagDegraded, !b.Readable && s.IsRecoverable() && !awaited)
-	g.setHealthFlag(r, flagLost, r.repairPriority() == planner.PriorityMissing)
+	grouped.setHealthFlag(record, flagDegraded, !b.Readable && stripe.IsRecoverable() && !awaited)
+	grouped.setHealthFlag(record, flagLost, record.repairPriority() == planner.PriorityMissing)
+
 	// A regrouping can wait, but a user who has changed the policy must learn that it cannot be met.
-	isRegrouping := r.repairPriority() == planner.PriorityConversion && dfs.ParityGroupSize(b.Policy) > 0
-	g.setHealthFlag(r, flagStuck, !isRegrouping && s.IsRecoverable() && r.waitReason() == planner.WaitNoTarget)
-	if s.EC == nil || b.ID != s.EC.Group.ID {
+	isRegrouping := record.repairPriority() == planner.PriorityConversion && dfs.ParityGroupSize(b.Policy) > 0
+	isStuck := !isRegrouping && stripe.IsRecoverable() && record.waitReason() == planner.WaitNoTarget
+	grouped.setHealthFlag(record, flagStuck, isStuck)
+
+	// The flags of a whole block group are kept with its internal block 0.
+	if stripe.EC == nil || b.ID != stripe.EC.Group.ID {
 		return
 	}
-	low := s.HasLowRedundancy()
-	hasCorrupt := func(o *planner.Block) bool { return o.Count(planner.Corrupt)+o.Count(planner.Invalidated) > 0 }
-	g.setHealthFlag(r, flagLow, low)
-	g.setHealthFlag(r, flagHighest, low && s.Lost >= s.Tolerance())
-	g.setHealthFlag(r, flagGroupCorrupt, s.FindBlock(hasCorrupt) != nil)
-	g.setHealthFlag(r, flagMissing, !s.IsRecoverable())
+
+	low := stripe.HasLowRedundancy()
+	hasCorrupt := func(other *planner.Block) bool {
+		return other.Count(planner.Corrupt)+other.Count(planner.Invalidated) > 0
+	}
+	grouped.setHealthFlag(record, flagLow, low)
+	grouped.setHealthFlag(record, flagHighest, low && stripe.Lost >= stripe.Tolerance())
+	grouped.setHealthFlag(record, flagGroupCorrupt, stripe.FindBlock(hasCorrupt) != nil)
+	grouped.setHealthFlag(record, flagMissing, !stripe.IsRecoverable())
 }
 
 // updateGroupSafeFlag marks b as part of a parity group or block group, and records whether it
 // counts toward leaving safe mode. In a block group, only the first internal block counts.
-func (m *Manager) updateGroupSafeFlag(s *planner.Stripe, b *planner.Block, r *blockRecord) {
-	m.updateParityGroupMembershipFlags(b.ID, r, protocol.BlockMeta{Group: s.Blocks[0].ID, Kind: b.Kind, State: protocol.BlockCompleted})
-	if s.EC != nil {
-		m.setBlockSafeFlag(r, b.ID == s.EC.Group.ID && s.IsRecoverable())
+func (m *Manager) updateGroupSafeFlag(stripe *planner.Stripe, b *planner.Block, r *blockRecord) {
+	meta := protocol.BlockMeta{Group: stripe.Blocks[0].ID, Kind: b.Kind, State: protocol.BlockCompleted}
+	m.updateParityGroupMembershipFlags(b.ID, r, meta)
+
+	if stripe.EC != nil {
+		m.setBlockSafeFlag(r, b.ID == stripe.EC.Group.ID && stripe.IsRecoverable())
 	} else {
-		m.setBlockSafeFlag(r, b.Kind == protocol.BlockOfFile && (b.Readable || s.IsRecoverable()))
+		m.setBlockSafeFlag(r, b.Kind == protocol.BlockOfFile && (b.Readable || stripe.IsRecoverable()))
 	}
 }
 
 // queueGroupCheck makes Tick evaluate the parity group or block group of a block, if it has one. A
 // flag prevents duplicate entries, because a DataNode's death touches each group many times.
 func (m *Manager) queueGroupCheck(id dfs.BlockID) {
-	if f, ok := m.src.Block(id); ok && f.Group != 0 && m.replicas.setFlag(f.Group, flagCheckQueued, true) {
-		m.grouped.checkQueue.Push(f.Group)
+	meta, ok := m.src.Block(id)
+	if ok && meta.Group != 0 && m.replicas.setFlag(meta.Group, flagCheckQueued, true) {
+		m.grouped.checkQueue.Push(meta.Group)
 	}
 }
 
@@ -159,19 +175,21 @@ func (m *Manager) runQueuedGroupChecks(budget int) bool {
 // evaluateGroupRedundancy queues the repairs and deletions that a parity group or block group
 // needs. During startup it only updates the safe mode counts.
 func (m *Manager) evaluateGroupRedundancy(id dfs.BlockID) {
-	s := m.loadGroupAsStripe(id)
-	if s == nil {
+	stripe := m.loadGroupAsStripe(id)
+	if stripe == nil {
 		return
 	}
-	for i := range s.Blocks {
-		if b := &s.Blocks[i]; m.startup {
-			m.updateGroupSafeFlag(s, b, m.replicas.getOrCreateRecord(b.ID))
+
+	for i := range stripe.Blocks {
+		if b := &stripe.Blocks[i]; m.startup {
+			m.updateGroupSafeFlag(stripe, b, m.replicas.getOrCreateRecord(b.ID))
 		} else {
-			m.planAndApplyRedundancy(s, b, false)
+			m.planAndApplyRedundancy(stripe, b, false)
 		}
 	}
-	if s.Parity != nil && !m.startup {
-		m.groups.QueueChangeIfNeeded(s)
+
+	if stripe.Parity != nil && !m.startup {
+		m.groups.QueueChangeIfNeeded(stripe)
 	}
 }
 
@@ -179,38 +197,41 @@ func (m *Manager) evaluateGroupRedundancy(id dfs.BlockID) {
 // The DataNode must hold the parity block or an internal block. It returns false if there is no
 // such DataNode, or if the group has lost a block.
 func (m *Manager) scheduleScrub(id dfs.BlockID) bool {
-	s := m.loadGroupAsStripe(id)
-	if s == nil || s.Lost > 0 {
+	stripe := m.loadGroupAsStripe(id)
+	if stripe == nil || stripe.Lost > 0 {
 		return false
 	}
-	b := s.FindBlock(func(b *planner.Block) bool {
-		return b.Home != nil && !b.Home.Node.IsHadoop && (s.EC != nil || b.Kind == protocol.BlockOfParity)
+
+	b := stripe.FindBlock(func(b *planner.Block) bool {
+		isEligible := stripe.EC != nil || b.Kind == protocol.BlockOfParity
+		return isEligible && b.Home != nil && !b.Home.Node.IsHadoop
 	})
 	if b == nil {
 		return false
 	}
-	c := s.ReconstructCommand(b)
-	c.Kind = protocol.CmdScrubGroup
-	m.scheduleCommand(m.registry.nodeOf(b.Home.Node), c)
+
+	cmd := stripe.ReconstructCommand(b)
+	cmd.Kind = protocol.CmdScrubGroup
+	m.scheduleCommand(m.registry.nodeOf(b.Home.Node), cmd)
 	return true
 }
 
 // resultMatchesBlockMetadata reports whether a DataNode's reconstruction or verification succeeded
 // and found the length, generation stamp and checksums that the namespace records for the block.
 func (m *Manager) resultMatchesBlockMetadata(res *protocol.ReconstructionResult) bool {
-	s, b := m.loadPlannerBlock(res.Block.ID)
+	stripe, b := m.loadPlannerBlock(res.Block.ID)
 	if res.Err != "" || b == nil || b.Block != res.Block {
 		return false
 	}
-	sum := s.LoggedChecksums(b) // empty for an internal block, which its DataNode validates
-	return s.EC != nil || (sum.HasCRC && sum.CRC == res.CRC && !sum.Digest.Contradicts(res.Digest))
+	sum := stripe.LoggedChecksums(b) // empty for an internal block, which its DataNode validates
+	return stripe.EC != nil || (sum.HasCRC && sum.CRC == res.CRC && !sum.Digest.Contradicts(res.Digest))
 }
 
 // processReconstructionResult handles DataNode n's result for the reconstruction op, which is nil
 // if no longer pending. A corrupt replica that was rebuilt in place counts as healthy again.
 func (m *Manager) processReconstructionResult(n *node, op *operation, res *protocol.ReconstructionResult) {
 	id := res.Block.ID
-	r := m.replicas.lookupRecord(id)
+	record := m.replicas.lookupRecord(id)
 	s := n.storageByUUID(res.Storage) // nil if the target storage has failed in the meantime
 	if s == nil || !m.resultMatchesBlockMetadata(res) {
 		if op != nil {
@@ -219,17 +240,18 @@ func (m *Manager) processReconstructionResult(n *node, op *operation, res *proto
 		}
 		return
 	}
-	if sl := m.replicas.findReplicaSlot(r, s.num); sl != nil {
-		switch _, state := m.replicas.classifyReplica(*sl); {
+
+	if slot := m.replicas.findReplicaSlot(record, s.num); slot != nil {
+		switch _, state := m.replicas.classifyReplica(*slot); {
 		case state != planner.Corrupt:
 		case m.grouped.inPlace[id] == s:
 			delete(m.grouped.inPlace, id)
-			m.markReplicaHealthy(id, r, sl)
+			m.markReplicaHealthy(id, record, slot)
 		case !n.IsHadoop: // the last corruption report may have been about either replica
 			m.scheduleReplicaVerification(n, res.Block, maxVerifications)
 		}
 		if op != nil {
-			m.markRepairTargetDone(id, r, s)
+			m.markRepairTargetDone(id, record, s)
 		}
 	}
 	m.evaluateBlockRedundancy(id)

@@ -15,8 +15,8 @@ import (
 // An operation is something that the Manager waits for: a DataNode command, or the reports of a
 // complete block's write pipeline. It ends with the first of these events:
 //
-//   - Its result arrives: a protocol.CommandResult, a protocol.ReconstructionResult, or the block reports that
-//     show its effect. Hadoop's DataNodes send only block reports.
+//   - Its result arrives: a protocol.CommandResult, a protocol.ReconstructionResult, or the block
+//     reports that show its effect. Hadoop's DataNodes send only block reports.
 //   - Its DataNode dies or registers again, or its target volumes fail.
 //   - Its deadline passes.
 type operation struct {
@@ -105,27 +105,30 @@ func (h *deadlineHeap) Pop() any {
 // addPendingOperation starts the timeout for a DataNode command or an expected block report. If key
 // names a block, any earlier operation with the same key is removed.
 func (m *Manager) addPendingOperation(key operationKey, timeout time.Duration) *operation {
-	t := &m.pending
+	table := &m.pending
 	op := &operation{operationKey: key, deadline: m.now.Add(timeout)}
 	if key.block != 0 {
-		m.removePendingOperation(t.byKey[key])
-		t.byKey[key] = op
+		m.removePendingOperation(table.byKey[key])
+		table.byKey[key] = op
 	}
-	op.index = len(t.byDeadline)
-	heap.Push(&t.byDeadline, op)
+
+	op.index = len(table.byDeadline)
+	heap.Push(&table.byDeadline, op)
 	return op
 }
 
 // scheduleCommand assigns a command its ID and queues it for n's next heartbeat.
-func (m *Manager) scheduleCommand(n *node, c protocol.Command) *operation {
-	op := m.addPendingOperation(operationKey{c.Kind, n, c.Block.ID}, m.cfg.Repair.PendingTimeout)
+func (m *Manager) scheduleCommand(n *node, cmd protocol.Command) *operation {
+	op := m.addPendingOperation(operationKey{cmd.Kind, n, cmd.Block.ID}, m.cfg.Repair.PendingTimeout)
+
 	// Derive command IDs from the clock, so that they are not reused after a NameNode restart.
 	op.id = max(m.pending.lastID+1, uint64(m.now.UnixNano()))
 	m.pending.lastID = op.id
 	m.pending.byID[op.id] = op
 	op.addNode(n)
-	c.ID = op.id
-	n.commands = append(n.commands, c)
+
+	cmd.ID = op.id
+	n.commands = append(n.commands, cmd)
 	return op
 }
 
@@ -146,6 +149,7 @@ func (m *Manager) removePendingOperation(op *operation) {
 	for _, n := range op.nodes {
 		delete(n.operations, op)
 	}
+
 	n := op.node
 	n.commands = slices.DeleteFunc(n.commands, func(c protocol.Command) bool { return c.ID == op.id })
 	if op.kind == protocol.CmdVerify {
@@ -168,6 +172,7 @@ func (m *Manager) removePendingOperation(op *operation) {
 func (m *Manager) failPendingOperation(op *operation) {
 	isRepair := m.repairs[op.block] == op
 	m.removePendingOperation(op)
+
 	switch {
 	case isRepair:
 		if op.kind == protocol.CmdReconstruct {
@@ -181,10 +186,10 @@ func (m *Manager) failPendingOperation(op *operation) {
 		m.groups.AbortEncode(op.block)
 	case op.kind == protocol.CmdInvalidate:
 		for _, id := range op.deletions {
-			switch sl := m.findReplicaPendingDeletion(op.node, id, slotExcess|slotSent); {
-			case sl == nil:
+			switch slot := m.findReplicaPendingDeletion(op.node, id, slotExcess|slotSent); {
+			case slot == nil:
 			case op.hasResult:
-				m.requeueDeletion(id, sl)
+				m.requeueDeletion(id, slot)
 			case !op.node.IsHadoop: // a Hadoop DataNode would have to register again
 				// The deletion could still be running, so only a block report can show what is
 				// left.
@@ -204,8 +209,8 @@ func (m *Manager) failPendingCommands(n *node) {
 }
 
 // failOperationsOnVolume cancels the transfers and reconstructions that may use a failed or
-// down volume. One that is blocked on a stalled disk would have no result, and would keep its block or
-// parity group from changing until it times out.
+// down volume. One that is blocked on a stalled disk would have no result, and would keep its
+// block or parity group from changing until it times out.
 func (m *Manager) failOperationsOnVolume(s *storage) {
 	for op := range m.pendingOperationsOf(s.node) {
 		copiesData := op.kind == protocol.CmdTransfer || op.kind == protocol.CmdReconstruct
@@ -237,6 +242,7 @@ func (m *Manager) expirePendingOperations(budget int) bool {
 		if len(m.pending.byDeadline) == 0 || m.now.Before(m.pending.byDeadline[0].deadline) {
 			return false
 		}
+
 		op := m.pending.byDeadline[0]
 		if m.repairs[op.block] == op {
 			m.timeouts++
@@ -253,6 +259,7 @@ func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	for _, result := range results {
 		switch op := m.pending.byID[result.ID]; {
 		case op == nil || op.node.ID.UUID != nodeUUID:
@@ -273,31 +280,33 @@ func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results 
 
 // takeHeartbeatCommands dequeues the commands for n's heartbeat response.
 func (m *Manager) takeHeartbeatCommands(n *node) (list []protocol.Command) {
-	if c, ok := m.takeFullReportRequest(n); ok {
-		m.scheduleCommand(n, c)
+	if cmd, ok := m.takeFullReportRequest(n); ok {
+		m.scheduleCommand(n, cmd)
 	}
 	if n.bandwidthVersion != m.bandwidth.version {
 		n.bandwidthVersion = m.bandwidth.version
-		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdBandwidth, NewLength: -1, Value: m.bandwidth.bytesPerSecond})
+		limit := m.bandwidth.bytesPerSecond
+		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdBandwidth, NewLength: -1, Value: limit})
 	}
 	m.withdrawNeedlessReconstructions(n)
 	m.scheduleQueuedDeletions(n)
 
 	var held []protocol.Command
-	for _, c := range n.commands {
-		if o := m.open[c.Block.ID]; c.Kind == protocol.CmdRecover && o != nil {
-			if m.mustDeferRecoveryOffer(o, n) {
-				held = append(held, c)
+	for _, cmd := range n.commands {
+		if open := m.open[cmd.Block.ID]; cmd.Kind == protocol.CmdRecover && open != nil {
+			if m.mustDeferRecoveryOffer(open, n) {
+				held = append(held, cmd)
 				continue
 			}
-			m.withdrawRecoveryOffers(o, n)
+			m.withdrawRecoveryOffers(open, n)
 		}
 
-		isRepair := c.Kind == protocol.CmdTransfer || c.Kind == protocol.CmdMove || c.Kind == protocol.CmdReconstruct
+		isRepair := cmd.Kind == protocol.CmdTransfer || cmd.Kind == protocol.CmdMove ||
+			cmd.Kind == protocol.CmdReconstruct
 		if isRepair && m.areRepairsAndDeletionsSuspended() {
-			held = append(held, c)
+			held = append(held, cmd)
 		} else {
-			list = append(list, c)
+			list = append(list, cmd)
 		}
 	}
 	n.commands = held

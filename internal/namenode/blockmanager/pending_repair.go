@@ -16,9 +16,9 @@ import (
 //	   +-- also if the transfer fails, times out, or one of its DataNodes dies ---+
 //
 // A round schedules as many transfers as the DataNodes' stream limits allow, highest priority
-// first, and the next round starts after Repair.Interval. The queues are scanned in batches, so that
-// heartbeats are not delayed. A block that has to wait for a stream is noted in the backlogs of its
-// sources, from which each heartbeat replaces the transfers that have finished.
+// first, and the next round starts after Repair.Interval. The queues are scanned in batches, so
+// that heartbeats are not delayed. A block that has to wait for a stream is noted in the backlogs
+// of its sources, from which each heartbeat replaces the transfers that have finished.
 
 // repairRound is one scan of the low-redundancy queues, highest priority first. It ends when it has
 // scheduled its quota of blocks or reached the last queue.
@@ -59,47 +59,48 @@ func (m *Manager) mayStartRepair() bool { return m.round.work > 0 && len(m.repai
 // continueRepairRound schedules repairs for at most budget entries of the low-redundancy queues,
 // and reports whether the round has more to examine.
 func (m *Manager) continueRepairRound(budget int) bool {
-	w := &m.round
-	for ; w.active && budget > 0; budget-- {
-		if w.left == 0 || w.misses == 0 || !m.mayStartRepair() {
-			w.level++
-			w.active = w.level < planner.PriorityMissing // a missing block has no source to repair from
-			if w.active {
-				w.left = m.queues.levels[w.level].Len()
-				w.misses = max(minMissesPerQueue, 4*len(m.registry.live))
+	round := &m.round
+	for ; round.active && budget > 0; budget-- {
+		if round.left == 0 || round.misses == 0 || !m.mayStartRepair() {
+			round.level++
+			round.active = round.level < planner.PriorityMissing // a missing block has no source to repair from
+			if round.active {
+				round.left = m.queues.levels[round.level].Len()
+				round.misses = max(minMissesPerQueue, 4*len(m.registry.live))
 			}
 			continue
 		}
 
-		w.left--
-		id := m.queues.levels[w.level].Pop()
-		r := m.replicas.lookupRecord(id)
-		if r == nil {
+		round.left--
+		id := m.queues.levels[round.level].Pop()
+		record := m.replicas.lookupRecord(id)
+		if record == nil {
 			continue
 		}
-		r.flags &^= flagQueued << w.level
-		if r.repairPriority() != w.level {
-			m.replicas.freeRecordIfEmpty(id, r)
+
+		record.flags &^= flagQueued << round.level
+		if record.repairPriority() != round.level {
+			m.replicas.freeRecordIfEmpty(id, record)
 			continue
 		}
 
 		b, plan := m.tryRepair(id)
 		if len(plan.Targets) == 0 {
-			w.misses--
+			round.misses--
 			if plan.Wait == planner.WaitStreamLimit {
 				m.addToBacklogs(b)
 			}
 		}
 	}
-	return w.active
+	return round.active
 }
 
 // tryRepair plans a block and starts its repair if that is possible. The block is queued again if
 // it still needs repair.
 func (m *Manager) tryRepair(id dfs.BlockID) (b *planner.Block, plan planner.Plan) {
-	s, b := m.loadPlannerBlock(id)
+	stripe, b := m.loadPlannerBlock(id)
 	if b != nil && !m.isBackingOff(id) {
-		plan = m.planAndApplyRedundancy(s, b, true)
+		plan = m.planAndApplyRedundancy(stripe, b, true)
 		if len(plan.Targets) > 0 {
 			m.round.work--
 		}
@@ -117,31 +118,33 @@ func (m *Manager) addToBacklogs(b *planner.Block) {
 		}
 		n.backlog.blocks = append(n.backlog.blocks, b.ID)
 	}
+
 	if !b.Readable {
 		add(m.registry.live[m.rng.IntN(len(m.registry.live))])
 	}
-	for _, r := range b.Replicas {
-		if r.State.IsReadable() {
-			add(m.registry.nodeOf(r.Node))
+	for _, replica := range b.Replicas {
+		if replica.State.IsReadable() {
+			add(m.registry.nodeOf(replica.Node))
 		}
 	}
 }
 
 // refillTransfers starts repairs from a DataNode's backlog while it has a free stream.
 func (m *Manager) refillTransfers(n *node) {
-	l := &n.backlog
-	if l.round+1 < m.round.number || m.areRepairsAndDeletionsSuspended() {
-		l.blocks = nil
+	backlog := &n.backlog
+	if backlog.round+1 < m.round.number || m.areRepairsAndDeletionsSuspended() {
+		backlog.blocks = nil
 	}
 
-	for range min(len(l.blocks), refillBudget) {
+	for range min(len(backlog.blocks), refillBudget) {
 		if !m.mayStartRepair() || !m.cluster.HasFreeStream(&n.Node, m.cfg.Repair.MaxStreams) {
 			return
 		}
-		id := l.blocks[0]
-		l.blocks = l.blocks[1:]
-		r := m.replicas.lookupRecord(id)
-		if r != nil && r.flags&flagRepair == 0 && r.repairPriority() != planner.PriorityNone {
+
+		id := backlog.blocks[0]
+		backlog.blocks = backlog.blocks[1:]
+		record := m.replicas.lookupRecord(id)
+		if record != nil && record.flags&flagRepair == 0 && record.repairPriority() != planner.PriorityNone {
 			m.tryRepair(id)
 		}
 	}
@@ -149,33 +152,33 @@ func (m *Manager) refillTransfers(n *node) {
 
 // markRepairTargetDone records that a repair's target DataNode has reported the replica. If the
 // repair was a move, it returns the source DataNode, whose replica should now be deleted.
-func (m *Manager) markRepairTargetDone(id dfs.BlockID, r *blockRecord, s *storage) (deleteFrom *node) {
-	if r.flags&flagRepair == 0 {
+func (m *Manager) markRepairTargetDone(id dfs.BlockID, record *blockRecord, s *storage) (deleteFrom *node) {
+	if record.flags&flagRepair == 0 {
 		return nil
 	}
 
-	p := m.repairs[id]
-	p.targets = slices.DeleteFunc(p.targets, func(t *storage) bool {
-		if t != s && t.node == s.node {
-			t.decScheduledBlocks() // the DataNode used a different storage from the reserved one
+	repair := m.repairs[id]
+	repair.targets = slices.DeleteFunc(repair.targets, func(target *storage) bool {
+		if target != s && target.node == s.node {
+			target.decScheduledBlocks() // the DataNode used a different storage from the reserved one
 		}
-		if t.node == s.node {
+		if target.node == s.node {
 			delete(m.failedRepairs, id)
 		}
-		return t.node == s.node
+		return target.node == s.node
 	})
 
-	if len(p.targets) == 0 {
-		switch p.kind {
+	if len(repair.targets) == 0 {
+		switch repair.kind {
 		case protocol.CmdReconstruct:
-			m.grouped.healthCountersForBlock(r).reconstructed++
+			m.grouped.healthCountersForBlock(record).reconstructed++
 		case protocol.CmdMove:
 			m.mover.moved++
 		default:
 			m.copied++
 		}
-		m.removePendingOperation(p)
-		return p.deleteFrom
+		m.removePendingOperation(repair)
+		return repair.deleteFrom
 	}
 	return nil
 }
@@ -183,14 +186,15 @@ func (m *Manager) markRepairTargetDone(id dfs.BlockID, r *blockRecord, s *storag
 // processTransferFailure handles a DataNode's report that it could not copy a replica to a volume.
 // The block is rescheduled immediately instead of after the five-minute timeout.
 func (m *Manager) processTransferFailure(source *node, id dfs.BlockID, volume string) {
-	p := m.repairs[id]
-	if p == nil || p.node != source {
+	repair := m.repairs[id]
+	if repair == nil || repair.node != source {
 		return
 	}
-	hasFailed := func(t *storage) bool { return t.Report.UUID == volume }
-	if i := slices.IndexFunc(p.targets, hasFailed); i >= 0 {
-		m.recordRepairFailure(p, p.targets[i:i+1])
-		m.removeRepairTargets(p, hasFailed)
+
+	hasFailed := func(target *storage) bool { return target.Report.UUID == volume }
+	if i := slices.IndexFunc(repair.targets, hasFailed); i >= 0 {
+		m.recordRepairFailure(repair, repair.targets[i:i+1])
+		m.removeRepairTargets(repair, hasFailed)
 	}
 }
 
@@ -203,6 +207,7 @@ func (m *Manager) removeRepairTargets(op *operation, hasFailed func(*storage) bo
 		}
 		return hasFailed(s)
 	})
+
 	switch len(op.targets) {
 	case before:
 	case 0:
@@ -216,25 +221,25 @@ func (m *Manager) removeRepairTargets(op *operation, hasFailed func(*storage) bo
 //
 // It reserves space on the targets, because heartbeats report the used space too late to keep one
 // round's transfers from overfilling a storage.
-func (m *Manager) startRepair(n *planner.Node, targets []*planner.Volume, c protocol.Command) *operation {
+func (m *Manager) startRepair(n *planner.Node, targets []*planner.Volume, cmd protocol.Command) *operation {
 	var storages []*storage
-	for _, v := range targets {
-		s := m.registry.storageOf(v)
+	for _, volume := range targets {
+		s := m.registry.storageOf(volume)
 		s.incScheduledBlocks()
 		storages = append(storages, s)
 	}
 
-	c.Targets = storagesToTargets(storages)
-	op := m.scheduleCommand(m.registry.nodeOf(n), c)
-	op.targets, op.weight = storages, planner.TransferWeight(c.Block.Length)
+	cmd.Targets = storagesToTargets(storages)
+	op := m.scheduleCommand(m.registry.nodeOf(n), cmd)
+	op.targets, op.weight = storages, planner.TransferWeight(cmd.Block.Length)
 	for _, s := range storages {
 		op.addNode(s.node)
 	}
 
 	m.repairs[op.block] = op
-	r := m.replicas.lookupRecord(op.block)
-	r.flags |= flagRepair
-	op.restoresRedundancy = c.Kind != protocol.CmdMove && r.repairPriority() != planner.PriorityConversion
+	record := m.replicas.lookupRecord(op.block)
+	record.flags |= flagRepair
+	op.restoresRedundancy = cmd.Kind != protocol.CmdMove && record.repairPriority() != planner.PriorityConversion
 	n.Transfers++
 	n.TransferBytes += op.weight
 	return op
@@ -253,10 +258,10 @@ func (m *Manager) cancelRepair(id dfs.BlockID, r *blockRecord) {
 // They would not read the returned replica, and so have one block fewer to validate their result.
 func (m *Manager) withdrawNeedlessReconstructions(n *node) {
 	isReachable := func(s *storage) bool { return !m.cluster.IsUnreachable(&s.node.Node) }
-	for _, c := range slices.Clone(n.commands) {
-		id := c.Block.ID
+	for _, cmd := range slices.Clone(n.commands) {
+		id := cmd.Block.ID
 		op := m.repairs[id]
-		if c.Kind != protocol.CmdReconstruct || op == nil || op.id != c.ID {
+		if cmd.Kind != protocol.CmdReconstruct || op == nil || op.id != cmd.ID {
 			continue
 		}
 

@@ -48,6 +48,7 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 	if m.areRepairsAndDeletionsSuspended() {
 		return more
 	}
+
 	m.continueSlowSweep(now)
 	if !m.round.active && !now.Before(m.nextRound) && m.cfg.Repair.MaxStreams >= 0 {
 		m.nextRound = now.Add(m.cfg.Repair.Interval)
@@ -80,7 +81,9 @@ func (m *Manager) expireDeadDataNodes(now time.Time) {
 	if now.Sub(m.registry.oldestHeartbeat) <= limit {
 		return
 	}
+
 	m.registry.oldestHeartbeat = now
+	// Iterate backwards, because the last live DataNode takes the place of a removed one.
 	for i := len(m.registry.live) - 1; i >= 0; i-- {
 		if n := m.registry.live[i]; now.Sub(n.silentSince) > limit {
 			m.expired++

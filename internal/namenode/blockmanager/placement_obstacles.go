@@ -25,44 +25,50 @@ type PlacementObstacles struct {
 
 // FindPlacementObstacles applies the conditions that ChooseTargets never relaxes to every DataNode.
 // Unlike ChooseTargets, it changes nothing.
-func (m *Manager) FindPlacementObstacles(r *PlaceRequest) PlacementObstacles {
+func (m *Manager) FindPlacementObstacles(req *PlaceRequest) PlacementObstacles {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	o := PlacementObstacles{Needed: r.Size * int64(max(1, m.cluster.MinFreeBlocks))}
-	types := append(planner.RequiredStorageTypes(r.Policy, r.Count), planner.StoragePolicy(r.Policy).CreationFallback...)
+
+	obstacles := PlacementObstacles{Needed: req.Size * int64(max(1, m.cluster.MinFreeBlocks))}
+
+	fallbacks := planner.StoragePolicy(req.Policy).CreationFallback
+	types := append(planner.RequiredStorageTypes(req.Policy, req.Count), fallbacks...)
 	types = slices.Compact(types)
+
 	excluded := map[*node]bool{}
-	for _, id := range r.Exclude {
+	for _, id := range req.Exclude {
 		excluded[m.registry.lookupNode(id)] = true
 	}
+
 	for _, n := range m.registry.nodes {
 		hasType := func(v *planner.Volume) bool { return slices.Contains(types, v.Report.Type) }
 		best := planner.Failed // of the volumes with room
-		for _, t := range types {
-			if v := m.cluster.ChooseVolume(&n.Node, t, r.Size, 0); v != nil {
+		for _, storageType := range types {
+			if v := m.cluster.ChooseVolume(&n.Node, storageType, req.Size, 0); v != nil {
 				best = min(best, v.Observed)
 			}
 		}
+
 		switch {
 		case !n.Alive:
-			o.Dead++
+			obstacles.Dead++
 		case !n.InService():
-			o.OutOfService++
+			obstacles.OutOfService++
 		case len(n.Volumes) == 0:
-			o.NoVolume++
+			obstacles.NoVolume++
 		case !slices.ContainsFunc(n.Volumes, hasType):
-			o.WrongType++
+			obstacles.WrongType++
 		case best == planner.Failed:
-			o.Full++
+			obstacles.Full++
 		case excluded[n]:
-			o.Excluded++
+			obstacles.Excluded++
 		case m.cluster.IsDown(&n.Node):
-			o.Down++
+			obstacles.Down++
 		case best == planner.Down:
-			o.Stalled++
+			obstacles.Stalled++
 		default:
-			o.Usable++
+			obstacles.Usable++
 		}
 	}
-	return o
+	return obstacles
 }

@@ -42,25 +42,31 @@ func (q *quarantinedReplicas) clearStorage(s *storage) {
 
 // ProcessQuarantineReport records the longer ones among a DataNode's quarantined replicas, and
 // returns what each replica is needed for.
-func (m *Manager) ProcessQuarantineReport(now time.Time, uuid string, replicas []dfs.QuarantinedReplica) ([]dfs.ReplicaNeed, error) {
+func (m *Manager) ProcessQuarantineReport(
+	now time.Time, uuid string, replicas []dfs.QuarantinedReplica,
+) ([]dfs.ReplicaNeed, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	n, err := m.registry.liveNode(uuid)
 	if err != nil {
 		return nil, err
 	}
+
 	needs := make([]dfs.ReplicaNeed, len(replicas))
-	for i, r := range replicas {
-		s := n.storageByUUID(r.Storage)
+	for i, replica := range replicas {
+		s := n.storageByUUID(replica.Storage)
 		if s == nil {
 			continue
 		}
-		b := r.Block
+
+		b := replica.Block
 		// The length in an earlier report may have been an upper bound.
 		m.quarantined.removeMatching(b.ID, func(earlier longerReplica) bool {
 			return earlier.storage == s && earlier.GenStamp == b.GenStamp
 		})
+
 		needs[i] = m.evaluateQuarantinedReplica(n, b)
 		if needs[i] == dfs.NeedLonger {
 			m.quarantined.add(longerReplica{b, s})
@@ -71,35 +77,39 @@ func (m *Manager) ProcessQuarantineReport(now time.Time, uuid string, replicas [
 
 // evaluateQuarantinedReplica returns what a quarantined replica of n is needed for. It has the
 // block's live replicas verified if the answer depends on that.
-func (m *Manager) evaluateQuarantinedReplica(n *node, r dfs.Block) dfs.ReplicaNeed {
-	f, exists := m.src.Block(r.ID)
-	stripe, b := m.loadPlannerBlock(r.ID)
-	sequence := r.ID.SequenceNumber()
-	isCurrent := r.GenStamp == f.GenStamp && r.Length == f.Length
+func (m *Manager) evaluateQuarantinedReplica(n *node, replica dfs.Block) dfs.ReplicaNeed {
+	meta, exists := m.src.Block(replica.ID)
+	stripe, block := m.loadPlannerBlock(replica.ID)
+	sequence := replica.ID.SequenceNumber()
+	isCurrent := replica.GenStamp == meta.GenStamp && replica.Length == meta.Length
+
 	// A DataNode does not ask about the duplicate of an intact replica. If it asks about a current
 	// one, its replica in service is lost, and the report of that may still be on its way.
 	isReplacement := func(other planner.Replica) bool {
 		return stripe.Cluster.IsVerifiedReplica(other) && (!isCurrent || other.Node != &n.Node)
 	}
+
 	switch {
-	case m.src.IsLongerReplica(r):
+	case m.src.IsLongerReplica(replica):
 		return dfs.NeedLonger
-	case b != nil && !b.Readable && isCurrent && f.Group == 0 && !r.ID.IsStriped():
+	case block != nil && !block.Readable && isCurrent && meta.Group == 0 && !replica.ID.IsStriped():
 		// The replica of a group's block may have been refuted, which its checksums do not show.
 		return dfs.NeedMissing
 	case m.areRepairsAndDeletionsSuspended(), m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay:
 		return dfs.NeedUnknown
-	case r.GenStamp != 0 && r.GenStamp != f.GenStamp && !m.src.IsGenStampAllocated(r.GenStamp):
+	case replica.GenStamp != 0 && replica.GenStamp != meta.GenStamp &&
+		!m.src.IsGenStampAllocated(replica.GenStamp):
 		return dfs.NeedForeign
-	case !exists && (m.src.NextAllocatedBlockID(sequence) != sequence || m.src.MayBelongToLostFile(r.ID)):
+	case !exists && (m.src.NextAllocatedBlockID(sequence) != sequence || m.src.MayBelongToLostFile(replica.ID)):
 		return dfs.NeedForeign
-	case !exists && m.reserved[r.ID] == nil && !m.src.RetainsUnknownBlock(r.ID):
+	case !exists && m.reserved[replica.ID] == nil && !m.src.RetainsUnknownBlock(replica.ID):
 		return dfs.NeedDeleted
-	case b == nil, m.sweep.dirtyStorages > 0:
+	case block == nil, m.sweep.dirtyStorages > 0:
 		return dfs.NeedUnknown
-	case slices.ContainsFunc(b.Replicas, isReplacement):
+	case slices.ContainsFunc(block.Replicas, isReplacement):
 		return dfs.NeedReplaced
 	}
-	m.verifyRemainingReplicas(stripe, b)
+
+	m.verifyRemainingReplicas(stripe, block)
 	return dfs.NeedUnknown
 }

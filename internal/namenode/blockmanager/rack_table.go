@@ -17,19 +17,22 @@ func ParseRackTable(data []byte) (RackTable, error) {
 	var faults []string
 	lines := bufio.NewScanner(bytes.NewReader(data))
 	lines.Buffer(nil, 1<<20)
-	for n := 1; lines.Scan(); n++ {
+
+	for lineNumber := 1; lines.Scan(); lineNumber++ {
 		line, _, _ := strings.Cut(lines.Text(), "#")
 		fields := strings.Fields(line)
 		if len(fields) == 0 {
 			continue
 		}
 		if len(fields) != 2 {
-			faults = append(faults, fmt.Sprintf("line %d: %q: want HOST RACK", n, strings.TrimSpace(line)))
+			fault := fmt.Sprintf("line %d: %q: want HOST RACK", lineNumber, strings.TrimSpace(line))
+			faults = append(faults, fault)
 			continue
 		}
+
 		rack, err := NormalizeRackName(fields[1])
 		if err != nil {
-			faults = append(faults, fmt.Sprintf("line %d: %v", n, err))
+			faults = append(faults, fmt.Sprintf("line %d: %v", lineNumber, err))
 			continue
 		}
 		table[fields[0]] = rack
@@ -37,6 +40,7 @@ func ParseRackTable(data []byte) (RackTable, error) {
 	if err := lines.Err(); err != nil {
 		faults = append(faults, err.Error())
 	}
+
 	if len(faults) > 0 {
 		return nil, fmt.Errorf("blockmanager: rack table: %s", strings.Join(faults, "; "))
 	}

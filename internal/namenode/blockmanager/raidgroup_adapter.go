@@ -41,6 +41,7 @@ func (a groupAdapter) AddReplica(vol *planner.Volume, b dfs.Block, good bool) {
 	if s == nil {
 		return
 	}
+
 	a.m.processReportedReplica(s, b, dfs.ReplicaFinalized, incrementalReport)
 	if r := a.m.replicas.lookupRecord(b.ID); !good && r != nil {
 		a.m.addCorruptReplica(b.ID, r, corruptReplica{storage: s, genStamp: b.GenStamp})

@@ -58,7 +58,9 @@ func (e *RecoveryEvidence) IsUnlocated() bool { return len(e.Replicas) == 0 && e
 
 // HasWitness reports whether a member is believed to have every acknowledged byte.
 func (e *RecoveryEvidence) HasWitness() bool {
-	return slices.ContainsFunc(e.Replicas, func(r protocol.Replica) bool { return blockrecovery.IsWitness(r, e.Block) })
+	return slices.ContainsFunc(e.Replicas, func(r protocol.Replica) bool {
+		return blockrecovery.IsWitness(r, e.Block)
+	})
 }
 
 // CollectRecoveryEvidence returns the state of the members of an incomplete block's pipeline. A
@@ -73,38 +75,43 @@ func (m *Manager) CollectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
 }
 
 func (m *Manager) collectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
-	e := &RecoveryEvidence{Evidence: blockrecovery.Evidence{Block: b.Block, Exact: b.Exact, GiveUp: b.GiveUp}}
-	o := m.open[b.ID]
-	if o == nil || b.ID.IsStriped() {
-		o = &openBlock{id: b.ID}
+	evidence := &RecoveryEvidence{
+		Evidence: blockrecovery.Evidence{Block: b.Block, Exact: b.Exact, GiveUp: b.GiveUp},
+	}
+	open := m.open[b.ID]
+	if open == nil || b.ID.IsStriped() {
+		open = &openBlock{id: b.ID}
 	}
 
-	e.Pipeline = slices.DeleteFunc(slices.Clone(b.Pipeline), func(x blockrecovery.Member) bool { return x.Node == "" })
-	hasUnlisted := len(e.Pipeline) < len(b.Pipeline)
-	for _, p := range m.upToDateOpenReplicas(o) { // a DataNode may be about to join the pipeline
-		mayBeMember := b.Pipeline == nil || (p.reported && p.genStamp >= b.GenStamp)
-		if findMember(e.Pipeline, p.storage.node) < 0 && mayBeMember {
-			e.Pipeline = append(e.Pipeline, p.storage.pipelineMember())
+	isPlaceholder := func(member blockrecovery.Member) bool { return member.Node == "" }
+	evidence.Pipeline = slices.DeleteFunc(slices.Clone(b.Pipeline), isPlaceholder)
+	hasUnlisted := len(evidence.Pipeline) < len(b.Pipeline)
+	for _, replica := range m.upToDateOpenReplicas(open) { // a DataNode may be about to join the pipeline
+		mayBeMember := b.Pipeline == nil || (replica.reported && replica.genStamp >= b.GenStamp)
+		if findMember(evidence.Pipeline, replica.storage.node) < 0 && mayBeMember {
+			evidence.Pipeline = append(evidence.Pipeline, replica.storage.pipelineMember())
 		}
 	}
 
-	for _, member := range e.Pipeline {
-		m.addMemberToEvidence(e, o, member)
+	for _, member := range evidence.Pipeline {
+		m.addMemberToEvidence(evidence, open, member)
 	}
-	e.Unlisted = hasUnlisted && len(e.Pipeline) < b.Replication
-	if b.Pipeline == nil && len(e.Pipeline) < b.Replication {
+
+	evidence.Unlisted = hasUnlisted && len(evidence.Pipeline) < b.Replication
+	if b.Pipeline == nil && len(evidence.Pipeline) < b.Replication {
 		// The others may be any DataNode, including one that has reported no replica.
-		e.Pipeline = nil
-		e.Empty += min(1, len(m.registry.live))
-		e.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: m.isStale(nil) && m.registry.haveAllNodesSentBlockReports()})
+		evidence.Pipeline = nil
+		evidence.Empty += min(1, len(m.registry.live))
+		isOverdue := m.isStale(nil) && m.registry.haveAllNodesSentBlockReports()
+		evidence.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: isOverdue})
 	}
 
 	// While members are unknown, those that respond need not have the synced bytes.
-	if b.Unsynced > 0 && e.Pipeline != nil && !hasUnlisted {
-		e.Flushed = b.Length
-		e.Block.Length -= b.Unsynced
+	if b.Unsynced > 0 && evidence.Pipeline != nil && !hasUnlisted {
+		evidence.Flushed = b.Length
+		evidence.Block.Length -= b.Unsynced
 	}
-	return e
+	return evidence
 }
 
 // findMember returns the index of n in a pipeline, or -1.
@@ -117,8 +124,8 @@ func (s *storage) pipelineMember() blockrecovery.Member {
 	return blockrecovery.Member{Node: s.node.ID.UUID, Storage: s.Report.UUID, Addr: s.node.ID.TransferAddr()}
 }
 
-// isStale reports whether a DataNode is stale or dead. If n is nil, the DataNode has not registered,
-// and has been silent since this NameNode started.
+// isStale reports whether a DataNode is stale or dead. If n is nil, the DataNode has not
+// registered, and has been silent since this NameNode started.
 func (m *Manager) isStale(n *node) bool {
 	if n == nil {
 		return m.now.Sub(m.startTime) > m.cfg.Liveness.Stale
@@ -127,65 +134,66 @@ func (m *Manager) isStale(n *node) bool {
 }
 
 // addMemberToEvidence classifies one member of a pipeline.
-func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member blockrecovery.Member) {
+func (m *Manager) addMemberToEvidence(evidence *RecoveryEvidence, open *openBlock, member blockrecovery.Member) {
 	await := func(isOverdue bool) {
-		e.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: isOverdue})
-		e.Awaited = append(e.Awaited, member.Addr)
+		evidence.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: isOverdue})
+		evidence.Awaited = append(evidence.Awaited, member.Addr)
 	}
 
 	n := m.registry.nodes[member.Node]
-	x := recoveryMember{storage: m.registry.lookupStorage(member.Node, member.Storage)}
+	entry := recoveryMember{storage: m.registry.lookupStorage(member.Node, member.Storage)}
 	if n == nil || m.isStale(n) {
-		if x.storage != nil && n.Alive {
-			e.stale = append(e.stale, x.storage)
+		if entry.storage != nil && n.Alive {
+			evidence.stale = append(evidence.stale, entry.storage)
 		}
 		await(m.isStale(n))
 		return
 	}
 
 	// The DataNode may have put the replica on another volume, or may not have reported it yet.
-	var p openReplica
-	for _, other := range o.replicas {
+	var newest openReplica
+	for _, other := range open.replicas {
 		isOnMember := other.storage.node == n && !other.storage.Lost
-		if isOnMember && (p.storage == nil || other.genStamp > p.genStamp) {
-			p = other
+		if isOnMember && (newest.storage == nil || other.genStamp > newest.genStamp) {
+			newest = other
 		}
 	}
 
 	hasLostNothing := member.Incarnation == n.incarnation
 	if member.Incarnation == 0 {
-		hasLostNothing = p.target && !p.reported
+		hasLostNothing = newest.target && !newest.reported
 	}
 
-	replica := protocol.Replica{Block: e.Block, State: dfs.ReplicaRBW}
+	replica := protocol.Replica{Block: evidence.Block, State: dfs.ReplicaRBW}
 	switch {
-	case p.reported && p.genStamp >= e.Block.GenStamp:
-		replica.State, replica.Block.GenStamp = p.state, p.genStamp
+	case newest.reported && newest.genStamp >= evidence.Block.GenStamp:
+		replica.State, replica.Block.GenStamp = newest.state, newest.genStamp
 		// hdfs-native appends under the old generation stamp, so this report may predate the append.
-		mayHaveGrown := p.length < e.Block.Length && p.isFinalizedAs(m.src.Reopening(o.id).Block)
-		if p.state == dfs.ReplicaRUR || mayHaveGrown {
+		mayHaveGrown := newest.length < evidence.Block.Length &&
+			newest.isFinalizedAs(m.src.Reopening(open.id).Block)
+		if newest.state == dfs.ReplicaRUR || mayHaveGrown {
 			replica.State = dfs.ReplicaRBW
 		}
-		if replica.State != dfs.ReplicaRBW && p.length >= 0 {
-			replica.Block.Length = p.length
+		if replica.State != dfs.ReplicaRBW && newest.length >= 0 {
+			replica.Block.Length = newest.length
 		}
-		x.storage, x.replica = p.storage, &replica
-	case x.storage != nil && hasLostNothing && !p.missing: // its report may be on the way
-		x.replica, x.incarnation = &replica, member.Incarnation
-	case x.storage == nil || n.failedVolumes > 0: // the replica may be on a volume that is gone
+		entry.storage, entry.replica = newest.storage, &replica
+	case entry.storage != nil && hasLostNothing && !newest.missing: // its report may be on the way
+		entry.replica, entry.incarnation = &replica, member.Incarnation
+	case entry.storage == nil || n.failedVolumes > 0: // the replica may be on a volume that is gone
 		await(true)
 		return
 	case n.Reporting || n.Unsettled:
-		x.pending = true
+		entry.pending = true
 		await(false)
 	default:
-		e.Empty++
+		evidence.Empty++
 	}
 
-	if x.replica != nil {
-		e.Replicas = append(e.Replicas, replica)
+	if entry.replica != nil {
+		evidence.Replicas = append(evidence.Replicas, replica)
 	}
-	e.members = append(e.members, x)
+	evidence.members = append(evidence.members, entry)
 }
 
 // SetIncarnations sets the incarnation of each member of a pipeline whose DataNode is registered.
@@ -206,10 +214,12 @@ func (m *Manager) SetIncarnations(pipeline []blockrecovery.Member) {
 func (m *Manager) ListReplicaHolders(id dfs.BlockID, replication int) (pipeline []blockrecovery.Member) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	storages := storagesWithHealthyReplica(&m.replicas, id)
 	if o := m.open[id]; o != nil {
 		storages = append(storages, m.upToDateReplicaStorages(o)...)
 	}
+
 	for _, s := range storages {
 		if findMember(pipeline, s.node) < 0 {
 			pipeline = append(pipeline, s.pipelineMember())
@@ -221,15 +231,18 @@ func (m *Manager) ListReplicaHolders(id dfs.BlockID, replication int) (pipeline 
 	return pipeline
 }
 
-// ResolvePipeline returns the members of the pipeline that a client has named in place of the logged
-// one, without incarnations. It skips the empty entries of a block group. Nothing in the result is
-// the client's own text.
+// ResolvePipeline returns the members of the pipeline that a client has named in place of the
+// logged one, without incarnations. It skips the empty entries of a block group. Nothing in the
+// result is the client's own text.
 //
 // It returns dfs.UnregisteredDataNode if a DataNode is neither live nor in the logged pipeline,
 // because lease recovery would wait for it.
-func (m *Manager) ResolvePipeline(logged []blockrecovery.Member, nodes []dfs.DataNodeID, storages []string) ([]blockrecovery.Member, error) {
+func (m *Manager) ResolvePipeline(
+	logged []blockrecovery.Member, nodes []dfs.DataNodeID, storages []string,
+) ([]blockrecovery.Member, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	var pipeline []blockrecovery.Member
 	for i, id := range nodes {
 		if n := m.registry.lookupNode(id); id.UUID == "" && n != nil {
@@ -253,7 +266,8 @@ func (m *Manager) ResolvePipeline(logged []blockrecovery.Member, nodes []dfs.Dat
 
 		switch {
 		case member.Node == "" && id.XferPort != 0:
-			return nil, dfs.Errorf(dfs.UnregisteredDataNode, "DataNode %q in the new pipeline is not registered", cmp.Or(id.UUID, id.TransferAddr()))
+			return nil, dfs.Errorf(dfs.UnregisteredDataNode,
+				"DataNode %q in the new pipeline is not registered", cmp.Or(id.UUID, id.TransferAddr()))
 		case member.Node != "" && !slices.ContainsFunc(pipeline, isNamed):
 			pipeline = append(pipeline, member)
 		}
@@ -270,13 +284,18 @@ func (m *Manager) ResolvePipeline(logged []blockrecovery.Member, nodes []dfs.Dat
 func (m *Manager) LocatePipeline(pipeline []blockrecovery.Member) (locs []dfs.ReplicaLoc) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	for _, member := range pipeline {
 		if s := m.registry.lookupStorage(member.Node, member.Storage); s != nil {
 			locs = append(locs, s.location())
 			continue
 		}
 		id := parseMemberAddr(member)
-		locs = append(locs, dfs.ReplicaLoc{Node: &dfs.DataNodeInfo{DataNodeID: id}, Storage: member.Storage, Type: dfs.StorageDisk})
+		locs = append(locs, dfs.ReplicaLoc{
+			Node:    &dfs.DataNodeInfo{DataNodeID: id},
+			Storage: member.Storage,
+			Type:    dfs.StorageDisk,
+		})
 	}
 	return locs
 }

@@ -34,31 +34,36 @@ func (m *Manager) recordRepairFailure(op *operation, targets []*storage) {
 	if m.repairs[op.block] != op {
 		return
 	}
-	f := m.failedRepairs[op.block]
-	if f.ByNode == nil {
-		f.ByNode = map[*planner.Node]int{}
+
+	failures := m.failedRepairs[op.block]
+	if failures.ByNode == nil {
+		failures.ByNode = map[*planner.Node]int{}
 	}
-	f.Count++
-	f.last, f.source, f.target = m.now, op.node, op.node
-	f.ByNode[&op.node.Node]++
+	failures.Count++
+	failures.last = m.now
+	failures.source, failures.target = op.node, op.node
+	failures.ByNode[&op.node.Node]++
+
 	for _, s := range targets {
 		if s.node != op.node {
-			f.target = s.node
-			f.ByNode[&s.node.Node]++
+			failures.target = s.node
+			failures.ByNode[&s.node.Node]++
 			m.testLink(op.node, s.node)
 		}
 	}
-	m.failedRepairs[op.block] = f
+	m.failedRepairs[op.block] = failures
 }
 
-// isBackingOff reports whether a block's repair has failed so often that the next attempt must wait.
+// isBackingOff reports whether a block's repair has failed so often that the next
+// attempt must wait.
 func (m *Manager) isBackingOff(id dfs.BlockID) bool {
-	f := m.failedRepairs[id]
-	if f.Count <= planner.PersistentFailures {
+	failures := m.failedRepairs[id]
+	if failures.Count <= planner.PersistentFailures {
 		return false
 	}
-	rounds := min(1<<min(f.Count-planner.PersistentFailures, 8), maxRetryRounds)
-	return m.now.Sub(f.last) < time.Duration(rounds)*m.cfg.Repair.Interval
+
+	rounds := min(1<<min(failures.Count-planner.PersistentFailures, 8), maxRetryRounds)
+	return m.now.Sub(failures.last) < time.Duration(rounds)*m.cfg.Repair.Interval
 }
 
 // expireRepairFailures forgets the failures of the blocks that have not been tried again, and
@@ -66,20 +71,22 @@ func (m *Manager) isBackingOff(id dfs.BlockID) bool {
 func (m *Manager) expireRepairFailures() {
 	var latest failedRepairs
 	m.failingRepairs = FailingRepairs{}
-	for id, f := range m.failedRepairs {
+	for id, failures := range m.failedRepairs {
 		switch {
-		case m.repairs[id] == nil && m.now.Sub(f.last) > 2*maxRetryRounds*m.cfg.Repair.Interval:
+		case m.repairs[id] == nil && m.now.Sub(failures.last) > 2*maxRetryRounds*m.cfg.Repair.Interval:
 			delete(m.failedRepairs, id)
-		case f.Count <= planner.PersistentFailures:
-		case m.cluster.IsUnreachable(&f.source.Node), m.cluster.IsUnreachable(&f.target.Node):
+		case failures.Count <= planner.PersistentFailures:
+		case m.cluster.IsUnreachable(&failures.source.Node), m.cluster.IsUnreachable(&failures.target.Node):
 		default:
 			m.failingRepairs.Blocks++
-			if f.last.After(latest.last) {
-				latest = f
+			if failures.last.After(latest.last) {
+				latest = failures
 			}
 		}
 	}
+
 	if latest.source != nil {
-		m.failingRepairs.Source, m.failingRepairs.Target = latest.source.addressKey(), latest.target.addressKey()
+		m.failingRepairs.Source = latest.source.addressKey()
+		m.failingRepairs.Target = latest.target.addressKey()
 	}
 }

@@ -30,50 +30,53 @@ type digestState struct {
 }
 
 // compareDigests requests a full block report if a digest of the heartbeat shows a mismatch.
-func (m *Manager) compareDigests(n *node, h *Heartbeat) {
-	if len(h.Digests) != len(h.Storages)*replicadigest.Size {
+func (m *Manager) compareDigests(n *node, beat *Heartbeat) {
+	if len(beat.Digests) != len(beat.Storages)*replicadigest.Size {
 		return
 	}
+
 	deletionsLag := m.areRepairsAndDeletionsSuspended() ||
 		n.invalidations.Len() > m.cfg.Repair.InvalidateLimit ||
 		(n.invalidations.Len() > 0 && m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay)
-	for i := range h.Storages {
-		s := n.storageByUUID(h.Storages[i].UUID)
+	for i := range beat.Storages {
+		s := n.storageByUUID(beat.Storages[i].UUID)
 		if s == nil {
 			continue
 		}
-		d := &s.digest
+
+		state := &s.digest
 		reporting := !s.FullyReported || s.fullReport.inProgress || s.fullReport.sweeping
-		reported := replicadigest.Decode(h.Digests[i*replicadigest.Size:])
-		if reported == d.healthy || deletionsLag || reporting || m.now.Before(d.notBefore) {
-			clear(d.difference[:])
+		reported := replicadigest.Decode(beat.Digests[i*replicadigest.Size:])
+		if reported == state.healthy || deletionsLag || reporting || m.now.Before(state.notBefore) {
+			clear(state.difference[:])
 		} else if m.detectMismatch(s, reported) {
-			if m.now.Sub(d.notBefore) > d.backoff {
-				d.backoff = 0
+			if m.now.Sub(state.notBefore) > state.backoff {
+				state.backoff = 0
 			}
-			d.backoff = max(2*d.backoff, minReportBackoff*m.cfg.Liveness.Heartbeat)
-			d.backoff = min(d.backoff, maxReportBackoff)
-			d.notBefore = m.now.Add(d.backoff)
+			state.backoff = max(2*state.backoff, minReportBackoff*m.cfg.Liveness.Heartbeat)
+			state.backoff = min(state.backoff, maxReportBackoff)
+			state.notBefore = m.now.Add(state.backoff)
+
 			n.requestFullReport()
 			m.digestMismatches++
 		}
-		clear(d.deleted[:])
+		clear(state.deleted[:])
 	}
 }
 
 // detectMismatch records how a reported digest differs, and reports whether a difference lasts.
 func (m *Manager) detectMismatch(s *storage, reported replicadigest.Digest) bool {
-	d := &s.digest
+	state := &s.digest
 	for i := range reported {
-		difference := reported[i] ^ d.healthy[i] ^ d.deleted[i]
-		d.repeats[i]++
+		difference := reported[i] ^ state.healthy[i] ^ state.deleted[i]
+		state.repeats[i]++
 		switch {
-		case difference == 0 || difference != d.difference[i]:
-			d.difference[i] = difference
-			d.repeats[i] = 0
-		case d.repeats[i] > 0 && replicadigest.IsSubsetSum(difference, m.listOpenBlocks(s, i)):
-			d.repeats[i] = -openBlockRepeats
-		case d.repeats[i] >= mismatchRepeats:
+		case difference == 0 || difference != state.difference[i]:
+			state.difference[i] = difference
+			state.repeats[i] = 0
+		case state.repeats[i] > 0 && replicadigest.IsSubsetSum(difference, m.listOpenBlocks(s, i)):
+			state.repeats[i] = -openBlockRepeats
+		case state.repeats[i] >= mismatchRepeats:
 			return true
 		}
 	}

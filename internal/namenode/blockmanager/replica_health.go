@@ -14,24 +14,24 @@ import (
 func (m *Manager) AppendReplicaHealth(dst []protocol.ReplicaHealth, id dfs.BlockID) []protocol.ReplicaHealth {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	var blockBuf singleBlockBuffer
-	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
-		if o := m.open[u.ID]; o != nil && !o.complete {
-			dst = m.appendOpenReplicaHealth(dst, o, math.MaxInt64)
+	for _, block := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
+		if open := m.open[block.ID]; open != nil && !open.complete {
+			dst = m.appendOpenReplicaHealth(dst, open, math.MaxInt64)
 			continue
 		}
+
 		var buf slotBuffer
-		for _, sl := range m.replicas.appendReplicaSlots(buf[:0], m.replicas.lookupRecord(u.ID)) {
-			if s, state := m.replicas.classifyReplica(sl); state != planner.Gone && state != planner.Offline {
-				dst = append(
-					dst,
-					protocol.ReplicaHealth{
-						ReplicaLoc: s.location(),
-						Condition:  m.replicaCondition(state, s),
-						NodeDown:   m.cluster.IsDown(s.Node),
-						Index:      u.ID.Index(),
-					},
-				)
+		for _, slot := range m.replicas.appendReplicaSlots(buf[:0], m.replicas.lookupRecord(block.ID)) {
+			s, state := m.replicas.classifyReplica(slot)
+			if state != planner.Gone && state != planner.Offline {
+				dst = append(dst, protocol.ReplicaHealth{
+					ReplicaLoc: s.location(),
+					Condition:  m.replicaCondition(state, s),
+					NodeDown:   m.cluster.IsDown(s.Node),
+					Index:      block.ID.Index(),
+				})
 			}
 		}
 	}
@@ -50,27 +50,36 @@ func (m *Manager) ListShortenedReplicas(id dfs.BlockID, length int64) []protocol
 }
 
 // appendOpenReplicaHealth is AppendReplicaHealth for an incomplete replicated or internal block.
-func (m *Manager) appendOpenReplicaHealth(dst []protocol.ReplicaHealth, o *openBlock, maxLength int64) []protocol.ReplicaHealth {
-	f, _ := m.src.Block(o.id)
-	for _, p := range m.upToDateOpenReplicas(o) {
-		s := p.storage
-		isOutdated := p.fallback && !p.target && p.genStamp < f.GenStamp
-		if p.missing || !s.node.Alive || isOutdated {
+func (m *Manager) appendOpenReplicaHealth(
+	dst []protocol.ReplicaHealth, open *openBlock, maxLength int64,
+) []protocol.ReplicaHealth {
+	meta, _ := m.src.Block(open.id)
+	for _, replica := range m.upToDateOpenReplicas(open) {
+		s := replica.storage
+		isOutdated := replica.fallback && !replica.target && replica.genStamp < meta.GenStamp
+		if replica.missing || !s.node.Alive || isOutdated {
 			continue
 		}
 
 		condition := m.replicaCondition(planner.Live, s)
-		isShort := p.maxLength() < min(f.Length, maxLength)
-		isFinalizedTarget := p.target && p.state == dfs.ReplicaFinalized
-		if p.corrupt || (isShort && !isFinalizedTarget) {
+		isShort := replica.maxLength() < min(meta.Length, maxLength)
+		isFinalizedTarget := replica.target && replica.state == dfs.ReplicaFinalized
+		if replica.corrupt || (isShort && !isFinalizedTarget) {
 			condition = protocol.ReplicaCorrupt
 		}
-		dst = append(dst, protocol.ReplicaHealth{ReplicaLoc: s.location(), Condition: condition, NodeDown: m.cluster.IsDown(s.Node), Index: o.id.Index()})
+
+		dst = append(dst, protocol.ReplicaHealth{
+			ReplicaLoc: s.location(),
+			Condition:  condition,
+			NodeDown:   m.cluster.IsDown(s.Node),
+			Index:      open.id.Index(),
+		})
 	}
 	return dst
 }
 
-// replicaCondition returns the most serious reason why a replica is not live, or protocol.ReplicaLive.
+// replicaCondition returns the most serious reason why a replica is not live,
+// or protocol.ReplicaLive.
 func (m *Manager) replicaCondition(state planner.State, s *storage) protocol.ReplicaCondition {
 	n := s.node
 	switch {
@@ -110,10 +119,11 @@ func (m *Manager) FindCriticalRack(group dfs.BlockID) (rack string, avoidable bo
 	if len(m.cluster.Racks) < 2 {
 		return "", false
 	}
-	s := m.loadGroupAsStripe(group)
-	if s == nil {
+
+	stripe := m.loadGroupAsStripe(group)
+	if stripe == nil {
 		return "", false
 	}
-	rack = s.FindCriticalRack()
-	return rack, rack != "" && s.HasEnoughRacks()
+	rack = stripe.FindCriticalRack()
+	return rack, rack != "" && stripe.HasEnoughRacks()
 }

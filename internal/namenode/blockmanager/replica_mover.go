@@ -27,9 +27,10 @@ type replicaMover struct {
 
 // pendingMove tracks a block with replicas on the wrong storage types.
 //
-//	QueueStoragePolicyMoves -> queue -> tryScheduleReplicaMove: needs repair first?   wait, up to 40 times
-//	                                   no free space?        count a failed attempt, up to 3
-//	                                   otherwise             schedule a move; continue when it is reported
+//	QueueStoragePolicyMoves -> queue -> tryScheduleReplicaMove:
+//	    needs repair first?   wait, up to 40 times
+//	    no free space?        count a failed attempt, up to 3
+//	    otherwise             schedule a move; continue when it is reported
 type pendingMove struct {
 	ticket    uint64
 	remaining int       // number of replicas that still had to be moved at the last check
@@ -67,9 +68,10 @@ func (m *Manager) QueueStoragePolicyMoves(now time.Time, id dfs.BlockID, ticket 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	var blockBuf singleBlockBuffer
-	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
-		m.mover.enqueueBlock(u.ID, ticket)
+	for _, block := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
+		m.mover.enqueueBlock(block.ID, ticket)
 	}
 }
 
@@ -77,16 +79,18 @@ func (m *Manager) QueueStoragePolicyMoves(now time.Time, id dfs.BlockID, ticket 
 func (rm *replicaMover) enqueueBlock(id dfs.BlockID, ticket uint64) {
 	m := rm.m
 	m.evaluateBlockRedundancy(id)
-	if f, ok := m.src.Block(id); ok && f.Kind == protocol.BlockOfFile && m.mover.blocks[id] == nil {
+
+	if meta, ok := m.src.Block(id); ok && meta.Kind == protocol.BlockOfFile && m.mover.blocks[id] == nil {
 		_, b := m.loadPlannerBlock(id)
 		if b == nil || !rm.isPolicySatisfied(b) {
 			m.mover.blocks[id] = &pendingMove{ticket: ticket, remaining: math.MaxInt}
-			a := m.mover.tickets[ticket]
-			a.Waiting++
-			m.mover.tickets[ticket] = a
+			progress := m.mover.tickets[ticket]
+			progress.Waiting++
+			m.mover.tickets[ticket] = progress
 			m.mover.queue.Push(id)
 		}
 	}
+
 	m.replicas.freeBlockRecordIfEmpty(id)
 }
 
@@ -109,22 +113,23 @@ func (rm *replicaMover) moveStats() MoveStats {
 }
 
 func (rm *replicaMover) dequeueBlock(id dfs.BlockID) {
-	p := rm.blocks[id]
-	if p == nil {
+	move := rm.blocks[id]
+	if move == nil {
 		return
 	}
+
 	delete(rm.blocks, id)
-	a := rm.tickets[p.ticket]
-	a.Waiting--
-	rm.tickets[p.ticket] = a
+	progress := rm.tickets[move.ticket]
+	progress.Waiting--
+	rm.tickets[move.ticket] = progress
 }
 
 // abandonMove dequeues a block whose policy cannot be satisfied, and counts it as failed.
-func (rm *replicaMover) abandonMove(id dfs.BlockID, p *pendingMove) {
+func (rm *replicaMover) abandonMove(id dfs.BlockID, move *pendingMove) {
 	rm.failed++
-	a := rm.tickets[p.ticket]
-	a.Failed++
-	rm.tickets[p.ticket] = a
+	progress := rm.tickets[move.ticket]
+	progress.Failed++
+	rm.tickets[move.ticket] = progress
 	rm.dequeueBlock(id)
 }
 
@@ -132,7 +137,9 @@ func (rm *replicaMover) abandonMove(id dfs.BlockID, p *pendingMove) {
 // the types that the block's policy still needs. Nothing is moved to or from a RAM disk.
 func findMisplacedReplicas(b *planner.Block) (surplus []*planner.Volume, missing []dfs.StorageType) {
 	surplus, missing = planner.MatchStorageTypes(b.Policy, b.Replication, b.LiveVolumes())
-	surplus = slices.DeleteFunc(surplus, func(v *planner.Volume) bool { return v.Report.Type == dfs.StorageRAMDisk })
+	surplus = slices.DeleteFunc(surplus, func(v *planner.Volume) bool {
+		return v.Report.Type == dfs.StorageRAMDisk
+	})
 	return surplus, slices.DeleteFunc(missing, func(t dfs.StorageType) bool { return t == dfs.StorageRAMDisk })
 }
 
@@ -141,8 +148,9 @@ func countMisplacedReplicas(b *planner.Block) int {
 	return min(len(surplus), len(missing))
 }
 
-// isPolicySatisfied reports whether b is known to have no replica on a wrong storage type. Safe mode
-// can end before any DataNode that stores b has registered, so a block without replicas must wait.
+// isPolicySatisfied reports whether b is known to have no replica on a wrong storage type. Safe
+// mode can end before any DataNode that stores b has registered, so a block without replicas must
+// wait.
 func (rm *replicaMover) isPolicySatisfied(b *planner.Block) bool {
 	return len(b.Replicas) > 0 && countMisplacedReplicas(b) == 0 &&
 		!rm.m.delayed && rm.m.registry.haveAllNodesSentBlockReports()
@@ -151,20 +159,20 @@ func (rm *replicaMover) isPolicySatisfied(b *planner.Block) bool {
 // scheduleMoves schedules a batch of storage policy moves, at most Repair.WorkMultiplier times the
 // number of live DataNodes.
 func (rm *replicaMover) scheduleMoves(now time.Time) {
-	q := &rm.queue
+	queue := &rm.queue
 	work := len(rm.m.registry.live) * rm.m.cfg.Repair.WorkMultiplier
-	for look := min(q.Len(), batchsize.Limit(moveScanLimit)); look > 0 && work > 0; look-- {
-		id := q.Pop()
-		p := rm.blocks[id]
+	for toExamine := min(queue.Len(), batchsize.Limit(moveScanLimit)); toExamine > 0 && work > 0; toExamine-- {
+		id := queue.Pop()
+		move := rm.blocks[id]
 		switch {
-		case p == nil:
+		case move == nil:
 			continue // the block was deleted
-		case now.Before(p.next):
-		case rm.tryScheduleReplicaMove(now, id, p):
+		case now.Before(move.next):
+		case rm.tryScheduleReplicaMove(now, id, move):
 			work--
 		}
 		if rm.blocks[id] != nil {
-			q.Push(id)
+			queue.Push(id)
 		}
 		rm.m.replicas.freeBlockRecordIfEmpty(id)
 	}
@@ -172,79 +180,92 @@ func (rm *replicaMover) scheduleMoves(now time.Time) {
 
 // tryScheduleReplicaMove tries to schedule the move of one replica to the storage type that the
 // block's policy requires, and reports whether it did.
-func (rm *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *pendingMove) bool {
-	f, ok := rm.m.src.Block(id)
-	r := rm.m.replicas.lookupRecord(id)
+func (rm *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, move *pendingMove) bool {
+	meta, ok := rm.m.src.Block(id)
+	record := rm.m.replicas.lookupRecord(id)
 	switch {
-	case !ok || f.Kind != protocol.BlockOfFile:
+	case !ok || meta.Kind != protocol.BlockOfFile:
 		rm.dequeueBlock(id)
 		return false
-	case f.State != protocol.BlockCompleted || r == nil || r.flags&(flagRepair|flagOpen) != 0:
+	case meta.State != protocol.BlockCompleted || record == nil || record.flags&(flagRepair|flagOpen) != 0:
 		return false // the block is being written or transferred
 	}
-	s, b := rm.m.loadPlannerBlock(id)
+
+	stripe, b := rm.m.loadPlannerBlock(id)
 	left := countMisplacedReplicas(b)
-	if left < p.remaining {
-		p.tries = 0
+	if left < move.remaining {
+		move.tries = 0
 	}
-	p.remaining = left
+	move.remaining = left
 	if rm.isPolicySatisfied(b) {
 		rm.dequeueBlock(id)
 		return false
 	}
-	p.next = now.Add(moveRetryRounds * rm.m.cfg.Repair.Interval)
+
+	move.next = now.Add(moveRetryRounds * rm.m.cfg.Repair.Interval)
 	// Repairs and changes of the parity group go first.
-	ready := rm.m.registry.haveAllNodesSentBlockReports() && s.IsHealthy() && !b.Leaving &&
-		r.repairPriority() == planner.PriorityNone && b.Count(planner.Live) == b.Replication && !rm.m.groups.IsChanging(f.Group)
+	ready := rm.m.registry.haveAllNodesSentBlockReports() && stripe.IsHealthy() && !b.Leaving &&
+		record.repairPriority() == planner.PriorityNone && b.Count(planner.Live) == b.Replication &&
+		!rm.m.groups.IsChanging(meta.Group)
 	switch {
-	case (!ready && p.waits == maxMoveWaits) || p.tries == maxMoveAttempts:
-		rm.abandonMove(id, p)
+	case (!ready && move.waits == maxMoveWaits) || move.tries == maxMoveAttempts:
+		rm.abandonMove(id, move)
 		return false
 	case !ready:
-		p.waits++
+		move.waits++
 		return false
 	}
-	if rm.scheduleMove(s, b) {
-		p.next = now
-		p.tries++
+
+	if rm.scheduleMove(stripe, b) {
+		move.next = now
+		move.tries++
 		return true
 	}
-	if b.IsReadableFrom(func(at *planner.Volume) bool { return at.Node.Transfers >= rm.m.cfg.Repair.MaxStreams }) {
-		p.next = now
+
+	// A source that is merely busy does not count as a failed attempt.
+	isBusy := func(at *planner.Volume) bool { return at.Node.Transfers >= rm.m.cfg.Repair.MaxStreams }
+	if b.IsReadableFrom(isBusy) {
+		move.next = now
 	} else {
-		p.tries++ // no storage has free space
+		move.tries++ // no storage has free space
 	}
 	return false
 }
 
 // scheduleMove schedules the move of one replica. It prefers a storage of the right type on the
 // same DataNode, which needs no network transfer.
-func (rm *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
+func (rm *replicaMover) scheduleMove(stripe *planner.Stripe, b *planner.Block) bool {
 	m := rm.m
 	surplus, missing := findMisplacedReplicas(b)
 	missing = slices.Compact(missing)
-	c := protocol.Command{Kind: protocol.CmdMove, Block: b.Block, NewLength: -1}
+	cmd := protocol.Command{Kind: protocol.CmdMove, Block: b.Block, NewLength: -1}
+
 	for _, from := range surplus {
 		n := from.Node
-		hasOther := slices.ContainsFunc(b.Replicas, func(r planner.Replica) bool { return r.Node == n && r.Volume != from })
+		hasOther := slices.ContainsFunc(b.Replicas, func(r planner.Replica) bool {
+			return r.Node == n && r.Volume != from
+		})
 		if hasOther || n.IsHadoop || !m.cluster.HasFreeStream(n, m.cfg.Repair.MaxStreams) {
 			continue
 		}
-		for _, t := range missing {
-			if to := m.cluster.ChooseVolume(n, t, b.Length, m.rng.Uint64()); to != nil {
-				m.startRepair(n, []*planner.Volume{to}, c)
+		for _, storageType := range missing {
+			if to := m.cluster.ChooseVolume(n, storageType, b.Length, m.rng.Uint64()); to != nil {
+				m.startRepair(n, []*planner.Volume{to}, cmd)
 				return true
 			}
 		}
 	}
-	source := s.ChooseSource(b, planner.PriorityLowRedundancy, m.failedRepairs[b.ID].FailedRepairs, m.rng.Uint64())
+
+	// No replica can move within its DataNode, so copy one to another DataNode.
+	failures := m.failedRepairs[b.ID].FailedRepairs
+	source := stripe.ChooseSource(b, planner.PriorityLowRedundancy, failures, m.rng.Uint64())
 	if source == nil {
 		return false
 	}
 	for _, from := range surplus {
-		for _, t := range missing {
-			if to := rm.chooseMoveTarget(s, b, from, t); to != nil {
-				op := m.startRepair(source, []*planner.Volume{to}, c)
+		for _, storageType := range missing {
+			if to := rm.chooseMoveTarget(stripe, b, from, storageType); to != nil {
+				op := m.startRepair(source, []*planner.Volume{to}, cmd)
 				op.deleteFrom = m.registry.nodeOf(from.Node)
 				return true
 			}
@@ -255,20 +276,25 @@ func (rm *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
 
 // chooseMoveTarget returns a storage of the given type on another DataNode, preferably in the same
 // rack. The move must not leave the block or its group on fewer racks or DataNodes.
-func (rm *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, from *planner.Volume, t dfs.StorageType) (best *planner.Volume) {
-	c := &rm.m.cluster
+func (rm *replicaMover) chooseMoveTarget(
+	stripe *planner.Stripe, b *planner.Block, from *planner.Volume, storageType dfs.StorageType,
+) (best *planner.Volume) {
+	cluster := &rm.m.cluster
 	var bestScore [4]int
-	start := rm.m.rng.IntN(len(c.Nodes))
-	for i := range c.Nodes {
-		n := c.Nodes[(start+i)%len(c.Nodes)]
+	start := rm.m.rng.IntN(len(cluster.Nodes))
+
+	for i := range cluster.Nodes {
+		n := cluster.Nodes[(start+i)%len(cluster.Nodes)]
 		if best != nil && i > smallClusterSize && n.Rack != from.Node.Rack {
 			continue // by now, only the same rack is worth comparing
 		}
-		to := c.ChooseVolume(n, t, b.Length, rm.m.rng.Uint64())
-		if to == nil || !s.CanMove(b, from, n) {
+		to := cluster.ChooseVolume(n, storageType, b.Length, rm.m.rng.Uint64())
+		if to == nil || !stripe.CanMove(b, from, n) {
 			continue
 		}
-		score := [4]int{int(c.VolumeHealth(to)), rm.m.failedRepairs[b.ID].ByNode[n], 0, n.Transfers}
+
+		// Compare health, failed repairs, a change of rack, and then load. Lower is better.
+		score := [4]int{int(cluster.VolumeHealth(to)), rm.m.failedRepairs[b.ID].ByNode[n], 0, n.Transfers}
 		if n.Rack != from.Node.Rack {
 			score[2] = 1
 		}
@@ -284,29 +310,33 @@ func (rm *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, fr
 func (m *Manager) ValidateBalancerMoveTarget(b dfs.Block, uuid string) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	refuse := func(reason string) error {
 		return dfs.Errorf(dfs.IllegalState, "%v can't be moved to DataNode %s: %s", b, uuid, reason)
 	}
-	n, r := m.registry.nodes[uuid], m.replicas.lookupRecord(b.ID)
-	f, ok := m.src.Block(b.ID)
+
+	n, record := m.registry.nodes[uuid], m.replicas.lookupRecord(b.ID)
+	isOnTarget := func(s *storage) bool { return s.node == n }
+	meta, ok := m.src.Block(b.ID)
 	switch {
 	case n == nil || !n.InService():
 		return refuse("it is not in service")
-	case !ok || r == nil || f.GenStamp != b.GenStamp:
+	case !ok || record == nil || meta.GenStamp != b.GenStamp:
 		return refuse("the block does not exist")
-	case f.State != protocol.BlockCompleted || r.flags&flagOpen != 0:
+	case meta.State != protocol.BlockCompleted || record.flags&flagOpen != 0:
 		return refuse("the block is under construction")
-	case m.replicas.hasReplicaOnNode(r, n),
-		slices.ContainsFunc(m.listUnprotectedLongerReplicas(b.ID), func(s *storage) bool { return s.node == n }):
+	case m.replicas.hasReplicaOnNode(record, n),
+		slices.ContainsFunc(m.listUnprotectedLongerReplicas(b.ID), isOnTarget):
 		return refuse("the target already has a replica")
-	case f.Group == 0:
+	case meta.Group == 0:
 		return nil
 	}
-	s, block := m.loadPlannerBlock(b.ID)
-	if block == nil || !s.IsHealthy() {
+
+	stripe, block := m.loadPlannerBlock(b.ID)
+	if block == nil || !stripe.IsHealthy() {
 		return refuse("its parity group is degraded")
 	}
-	if !s.CanMove(block, block.Home, &n.Node) {
+	if !stripe.CanMove(block, block.Home, &n.Node) {
 		return refuse("the target has another block of the same parity group")
 	}
 	return nil

@@ -9,8 +9,8 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// Only a DataNode can establish whether a replica is corrupt. The NameNode asks with protocol.CmdVerify
-// in these cases:
+// Only a DataNode can establish whether a replica is corrupt. The NameNode asks with
+// protocol.CmdVerify in these cases:
 //
 //   - A client has reported the replica. Clients can be wrong or hostile.
 //   - Another replica is about to be deleted as excess or stale, and this one is known only from a
@@ -38,6 +38,7 @@ func (m *Manager) MarkReplicaCorrupt(now time.Time, b dfs.Block, uuid, storage s
 	if n == nil {
 		return
 	}
+
 	m.groups.MarkPendingParityCorrupt(&n.Node, b.ID)
 	m.markCorrupt(n, b, storage, refuted)
 }
@@ -50,55 +51,59 @@ func (m *Manager) processCorruptReplica(s *storage, b dfs.Block) {
 
 func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool) {
 	m.removePendingOperation(m.pending.find(protocol.CmdVerify, n, b.ID))
-	r := m.replicas.lookupRecord(b.ID)
-	f, ok := m.src.Block(b.ID)
-	if m.standby.enabled && (!ok || b.GenStamp > f.GenStamp) {
+
+	record := m.replicas.lookupRecord(b.ID)
+	meta, ok := m.src.Block(b.ID)
+	if m.standby.enabled && (!ok || b.GenStamp > meta.GenStamp) {
 		// This standby's edit log has not caught up with the reported block, so the corruption
 		// cannot be recorded. Ask for a full block report after a failover.
 		n.reportedUnknownBlocks = true
 	}
-	if r == nil || !ok {
+	if record == nil || !ok {
 		return
 	}
+
 	onVolume := func(s *storage) bool { return volume == "" || volume == s.Report.UUID }
-	if f.State != protocol.BlockCompleted {
-		if o := m.open[b.ID]; o != nil {
-			for i, p := range o.replicas {
-				if p.storage.node == n && onVolume(p.storage) && p.genStamp == b.GenStamp {
-					o.replicas[i].corrupt = true
+	if meta.State != protocol.BlockCompleted {
+		if open := m.open[b.ID]; open != nil {
+			for i, replica := range open.replicas {
+				if replica.storage.node == n && onVolume(replica.storage) && replica.genStamp == b.GenStamp {
+					open.replicas[i].corrupt = true
 				}
 			}
 		}
 		return
 	}
-	if b.GenStamp != f.GenStamp {
+	if b.GenStamp != meta.GenStamp {
 		return
 	}
-	m.ensureBlockCompleted(b.ID, r, &f)
+
+	m.ensureBlockCompleted(b.ID, record, &meta)
 	// Forget any reconstruction over the corrupt replica: this corruption report might be about its
 	// result.
 	delete(m.grouped.inPlace, b.ID)
+
 	for _, s := range n.storages {
-		if !onVolume(s) || m.replicas.findReplicaSlot(r, s.num) == nil {
+		if !onVolume(s) || m.replicas.findReplicaSlot(record, s.num) == nil {
 			continue
 		}
 		known, isKnown := m.replicas.findCorruptReplica(b.ID, s)
 		if !isKnown {
-			m.forgetVerifications(r)
+			m.forgetVerifications(record)
 		}
 		if refuted && !known.refuted {
 			m.scheduleMarkCorrupt(n, b)
 		}
-		m.addCorruptReplica(b.ID, r, corruptReplica{storage: s, genStamp: f.GenStamp, refuted: refuted})
+		m.addCorruptReplica(b.ID, record, corruptReplica{storage: s, genStamp: meta.GenStamp, refuted: refuted})
 	}
 	m.evaluateBlockRedundancy(b.ID)
 }
 
 // forgetVerifications makes the next deletion of a block's replica wait for a new verification.
-func (m *Manager) forgetVerifications(r *blockRecord) {
+func (m *Manager) forgetVerifications(record *blockRecord) {
 	var buf slotBuffer
-	for _, sl := range m.replicas.appendReplicaSlots(buf[:0], r) {
-		*m.replicas.findReplicaSlot(r, m.replicas.storageOfReplica(sl).num) &^= slotVerified
+	for _, slot := range m.replicas.appendReplicaSlots(buf[:0], record) {
+		*m.replicas.findReplicaSlot(record, m.replicas.storageOfReplica(slot).num) &^= slotVerified
 	}
 }
 
@@ -124,13 +129,14 @@ func (m *Manager) ReportSuspectReplica(now time.Time, b dfs.Block, uuid string, 
 	if n == nil {
 		return
 	}
+
 	suspects := m.replicas.findInternalBlocksOnNode(b.ID, n)
 	for _, b.ID = range suspects {
-		r := m.replicas.lookupRecord(b.ID)
-		switch f, ok := m.src.Block(b.ID); {
-		case r == nil || !ok || b.GenStamp != f.GenStamp:
+		record := m.replicas.lookupRecord(b.ID)
+		switch meta, ok := m.src.Block(b.ID); {
+		case record == nil || !ok || b.GenStamp != meta.GenStamp:
 		case !n.IsHadoop:
-			if r.flags&flagOpen != 0 || m.replicas.hasReplicaOnNode(r, n) {
+			if record.flags&flagOpen != 0 || m.replicas.hasReplicaOnNode(record, n) {
 				m.scheduleReplicaVerification(n, b, maxVerifications)
 			}
 		case len(suspects) == 1 && (trusted || m.hasFullRedundancy(b.ID)):
@@ -141,14 +147,16 @@ func (m *Manager) ReportSuspectReplica(now time.Time, b dfs.Block, uuid string, 
 
 // hasFullRedundancy reports whether a block is fully redundant and can afford to lose a replica.
 func (m *Manager) hasFullRedundancy(id dfs.BlockID) bool {
-	s, b := m.loadPlannerBlock(id)
-	return b != nil && s.IsHealthy() && b.Count(planner.Live) >= max(b.Replication, 2-s.Tolerance())
+	stripe, b := m.loadPlannerBlock(id)
+	return b != nil && stripe.IsHealthy() && b.Count(planner.Live) >= max(b.Replication, 2-stripe.Tolerance())
 }
 
 // requireVerificationOfLoneReplica makes the deletion of b's stale or excess replicas on the chosen
 // volumes wait for a new verification, if only one live replica remains. That one may be corrupt,
 // or its DataNode may have failed since its last heartbeat.
-func (m *Manager) requireVerificationOfLoneReplica(b *planner.Block, r *blockRecord, chosen []*planner.Volume) {
+func (m *Manager) requireVerificationOfLoneReplica(
+	b *planner.Block, r *blockRecord, chosen []*planner.Volume,
+) {
 	isChosen := func(v *planner.Volume) bool { return slices.Contains(chosen, v) }
 	deletesIntactData := slices.ContainsFunc(b.Replicas, func(replica planner.Replica) bool {
 		return isChosen(replica.Volume) && (replica.Stale || replica.State == planner.Live)
@@ -164,21 +172,27 @@ func (m *Manager) requireVerificationOfLoneReplica(b *planner.Block, r *blockRec
 
 // verifyRemainingReplicas asks DataNodes to check b's unverified replicas, so that an excess
 // replica can then be deleted safely.
-func (m *Manager) verifyRemainingReplicas(s *planner.Stripe, b *planner.Block) {
-	for _, r := range b.Replicas {
-		n := m.registry.nodeOf(r.Node)
-		if r.NeedsVerification() {
+func (m *Manager) verifyRemainingReplicas(stripe *planner.Stripe, b *planner.Block) {
+	for _, replica := range b.Replicas {
+		n := m.registry.nodeOf(replica.Node)
+		if replica.NeedsVerification() {
 			m.scheduleReplicaVerification(n, b.Block, maxDeletionVerifications)
 		}
-		if r.DigestUnverified && r.Volume == b.Home && !n.IsHadoop && m.pending.find(protocol.CmdVerifyDigest, n, b.ID) == nil {
-			sum := protocol.BlockSum{Digest: s.LoggedChecksums(b).Digest}
-			m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdVerifyDigest, Block: b.Block, NewLength: -1, Sum: sum})
+
+		needsDigest := replica.DigestUnverified && replica.Volume == b.Home && !n.IsHadoop
+		if needsDigest && m.pending.find(protocol.CmdVerifyDigest, n, b.ID) == nil {
+			m.scheduleCommand(n, protocol.Command{
+				Kind:      protocol.CmdVerifyDigest,
+				Block:     b.Block,
+				NewLength: -1,
+				Sum:       protocol.BlockSum{Digest: stripe.LoggedChecksums(b).Digest},
+			})
 		}
 	}
 }
 
-// processDigestVerification handles DataNode n's result for a pending protocol.CmdVerifyDigest command,
-// which checks a replica against its recorded hash.
+// processDigestVerification handles DataNode n's result for a pending protocol.CmdVerifyDigest
+// command, which checks a replica against its recorded hash.
 func (m *Manager) processDigestVerification(n *node, res *protocol.ReconstructionResult) {
 	switch op := m.pending.find(protocol.CmdVerifyDigest, n, res.Block.ID); {
 	case op == nil:
@@ -196,7 +210,12 @@ func (m *Manager) processDigestVerification(n *node, res *protocol.Reconstructio
 func (m *Manager) scheduleReplicaVerification(n *node, b dfs.Block, limit int) {
 	if n.verifications < limit && !m.standby.enabled && m.pending.find(protocol.CmdVerify, n, b.ID) == nil {
 		n.verifications++
-		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdVerify, Block: b, Blocks: []dfs.Block{b}, NewLength: -1})
+		m.scheduleCommand(n, protocol.Command{
+			Kind:      protocol.CmdVerify,
+			Block:     b,
+			Blocks:    []dfs.Block{b},
+			NewLength: -1,
+		})
 	}
 }
 
@@ -204,27 +223,32 @@ func (m *Manager) scheduleReplicaVerification(n *node, b dfs.Block, limit int) {
 // undoes the DataNode's earlier corruption report, such as one after a transient read error.
 func (m *Manager) processVerifiedReplica(s *storage, b dfs.Block) {
 	m.removePendingOperation(m.pending.find(protocol.CmdVerify, s.node, b.ID))
-	r := m.replicas.lookupRecord(b.ID)
-	sl := m.replicas.findReplicaSlot(r, s.num)
-	f, ok := m.src.Block(b.ID)
-	if o := m.open[b.ID]; o != nil {
-		if p := o.findReplica(s); p != nil {
-			p.corrupt = false
+
+	record := m.replicas.lookupRecord(b.ID)
+	slot := m.replicas.findReplicaSlot(record, s.num)
+	meta, ok := m.src.Block(b.ID)
+
+	if open := m.open[b.ID]; open != nil {
+		if replica := open.findReplica(s); replica != nil {
+			replica.corrupt = false
 		}
 	}
-	if sl == nil || !ok || f.State != protocol.BlockCompleted {
+	if slot == nil || !ok || meta.State != protocol.BlockCompleted {
 		return
 	}
-	if b.GenStamp != f.GenStamp || b.Length != f.Length {
+
+	if b.GenStamp != meta.GenStamp || b.Length != meta.Length {
 		m.processReportedReplica(s, b, dfs.ReplicaFinalized, incrementalReport)
 		return
 	}
-	*sl |= slotVerified
+
+	*slot |= slotVerified
 	bad, corrupt := m.replicas.findCorruptReplica(b.ID, s)
-	if !corrupt || bad.refuted || *sl&slotSent != 0 {
+	if !corrupt || bad.refuted || *slot&slotSent != 0 {
 		return
 	}
-	m.markReplicaHealthy(b.ID, r, sl)
+
+	m.markReplicaHealthy(b.ID, record, slot)
 	m.evaluateBlockRedundancy(b.ID)
 }
 

@@ -39,16 +39,19 @@ const (
 func (m *Manager) ReserveBlock(res Reservation, targets []protocol.Target) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.standby.enabled || len(m.reserved) >= maxReservations ||
 		m.reservedByUser[res.User] >= maxUserReservations {
 		return false
 	}
+
 	m.reservedByUser[res.User]++
 	m.reserved[res.Block.ID] = &res
-	o := m.getOrCreateOpenBlock(res.Block.ID, protocol.BlockMeta{})
-	for _, t := range targets {
-		if s := m.registry.lookupStorage(t.Node.UUID, t.Storage); s != nil {
-			o.addReplica(openReplica{storage: s, target: true, small: true})
+
+	open := m.getOrCreateOpenBlock(res.Block.ID, protocol.BlockMeta{})
+	for _, target := range targets {
+		if s := m.registry.lookupStorage(target.Node.UUID, target.Storage); s != nil {
+			open.addReplica(openReplica{storage: s, target: true, small: true})
 		}
 	}
 	return true
@@ -120,8 +123,10 @@ func (m *Manager) removeReservation(id dfs.BlockID) {
 	if res == nil {
 		return
 	}
+
 	delete(m.reserved, id)
-	if m.reservedByUser[res.User]--; m.reservedByUser[res.User] == 0 {
+	m.reservedByUser[res.User]--
+	if m.reservedByUser[res.User] == 0 {
 		delete(m.reservedByUser, res.User)
 	}
 }
@@ -131,16 +136,17 @@ func (m *Manager) removeReservation(id dfs.BlockID) {
 func (ss *standbyState) deferReservedReplicas() {
 	m := ss.m
 	for _, id := range slices.Sorted(maps.Keys(m.reserved)) {
-		o := m.open[id]
-		for _, p := range o.replicas {
-			if p.reported && !p.storage.Lost {
-				b := dfs.Block{ID: id, GenStamp: p.genStamp, Length: p.length}
-				ss.deferReplicaReport(p.storage, b, p.state)
+		open := m.open[id]
+		for _, replica := range open.replicas {
+			if replica.reported && !replica.storage.Lost {
+				b := dfs.Block{ID: id, GenStamp: replica.genStamp, Length: replica.length}
+				ss.deferReplicaReport(replica.storage, b, replica.state)
 			}
 		}
-		o.deleteReplicas(func(openReplica) bool { return true })
+		open.deleteReplicas(func(openReplica) bool { return true })
 		m.removeBlock(m.reserved[id].Block)
 	}
+
 	clear(m.reserved)
 	clear(m.reservedByUser)
 }

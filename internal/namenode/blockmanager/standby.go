@@ -41,6 +41,7 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 		return
 	}
 	m.standby.enabled = on
+
 	// A deposed leader may have applied its successor's edits, so it too rechecks these replicas.
 	m.standby.toRecheck = slices.Collect(maps.Keys(m.foreign.byStorage))
 	if on {
@@ -52,6 +53,7 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 		}
 		return
 	}
+
 	m.standby.activeSince = now
 	m.foreign.maxBlockID, m.foreign.maxGenStamp = 0, 0 // they include reports that were only early
 	m.requestReportsOfUnknownBlocks()
@@ -72,15 +74,17 @@ func (ss *standbyState) cancelRepairsAndCommands() {
 			op.node.requestFullReport() // the DataNode may have fenced the command
 		}
 	}
+
 	for _, n := range m.registry.nodes {
 		m.failPendingCommands(n)
 	}
+
 	for _, n := range m.registry.nodes {
 		for n.invalidations.Len() > 0 {
-			if r := m.popInvalidation(n); r.genStamp&knownBlockBit == 0 {
+			if queued := m.popInvalidation(n); queued.genStamp&knownBlockBit == 0 {
 				n.requestFullReport() // nothing else records this replica
-			} else if sl := m.findReplicaPendingDeletion(n, r.id, slotExcess); sl != nil {
-				m.cancelInvalidation(r.id, sl)
+			} else if slot := m.findReplicaPendingDeletion(n, queued.id, slotExcess); slot != nil {
+				m.cancelInvalidation(queued.id, slot)
 			}
 		}
 	}
@@ -118,28 +122,30 @@ func (ss *standbyState) processDeferredReports(id dfs.BlockID) {
 	if !ss.enabled {
 		return // only a standby defers reports of unknown blocks
 	}
-	f := &ss.m.foreign
-	for _, s := range f.storagesWithBlock(id) {
-		early := f.byStorage[s][id]
-		f.remove(s, id)
+
+	foreign := &ss.m.foreign
+	for _, s := range foreign.storagesWithBlock(id) {
+		early := foreign.byStorage[s][id]
+		foreign.remove(s, id)
 		ss.m.processReportedReplica(s, early.Block, early.State, deferredReport)
 	}
 }
 
 // deferReplicaReport stores the report of a replica whose block the standby does not know.
-func (ss *standbyState) deferReplicaReport(s *storage, r dfs.Block, state dfs.ReplicaState) {
+func (ss *standbyState) deferReplicaReport(s *storage, replica dfs.Block, state dfs.ReplicaState) {
 	if len(ss.m.foreign.byStorage[s]) >= maxDeferredReplicas {
 		s.node.reportedUnknownBlocks = true
 		return
 	}
-	ss.m.foreign.add(s, r, state)
+	ss.m.foreign.add(s, replica, state)
 }
 
 // deferIfAppended keeps the report of a finalized replica that is longer than its complete block b.
 // hdfs-native appends without a new generation stamp, so the edit log may only be behind.
 func (ss *standbyState) deferIfAppended(s *storage, replica, b dfs.Block) {
 	_, hasNewerReport := ss.m.foreign.byStorage[s][b.ID]
-	if ss.enabled && !hasNewerReport && !b.ID.IsStriped() && replica.GenStamp == b.GenStamp && replica.Length > b.Length {
+	mayBeAppend := !b.ID.IsStriped() && replica.GenStamp == b.GenStamp && replica.Length > b.Length
+	if ss.enabled && !hasNewerReport && mayBeAppend {
 		ss.deferReplicaReport(s, replica, dfs.ReplicaFinalized)
 	}
 }
@@ -181,14 +187,15 @@ func (m *Manager) RecheckDeferredReports() bool {
 // recheckDeferredReports processes a batch of the replica reports that this NameNode deferred as a
 // standby, and reports whether more remain.
 func (ss *standbyState) recheckDeferredReports(budget int) bool {
-	f := &ss.m.foreign
+	foreign := &ss.m.foreign
 	for len(ss.toRecheck) > 0 && budget > 0 {
 		s := ss.toRecheck[len(ss.toRecheck)-1]
 		ss.toRecheck = ss.toRecheck[:len(ss.toRecheck)-1]
-		waiting := slices.Collect(maps.Values(f.byStorage[s]))
-		f.clearStorage(s)
-		for _, r := range waiting {
-			ss.m.processReportedReplica(s, r.Block, r.State, deferredReport)
+
+		waiting := slices.Collect(maps.Values(foreign.byStorage[s]))
+		foreign.clearStorage(s)
+		for _, replica := range waiting {
+			ss.m.processReportedReplica(s, replica.Block, replica.State, deferredReport)
 		}
 		budget -= len(waiting)
 	}

@@ -11,13 +11,13 @@ import (
 
 // Stats returns the current DataNode, block and capacity statistics. It visits every DataNode.
 func (m *Manager) Stats(now time.Time) Stats {
-	st := m.StatsWithoutNodeCounts()
+	stats := m.StatsWithoutNodeCounts()
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, n := range m.registry.nodes {
-		m.addNodeStats(&st, n, now)
+		m.addNodeStats(&stats, n, now)
 	}
-	return st
+	return stats
 }
 
 // StatsWithoutNodeCounts is like Stats, but takes constant time. It leaves Xceivers and the numbers
@@ -25,99 +25,124 @@ func (m *Manager) Stats(now time.Time) Stats {
 func (m *Manager) StatsWithoutNodeCounts() Stats {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	t := &m.registry.totals
-	st := Stats{Capacity: t.capacity, Used: t.used, NonDFSUsed: t.nonDFSUsed, Remaining: t.remaining, PoolUsed: t.poolUsed}
-	st.Nodes.PendingTransfers = len(m.repairs)
-	st.Nodes.PendingDead = m.sweep.dirtyStorages
-	st.Scans = len(m.sweep.removal.storages) + m.sweep.nodes.Len() + int(min(m.sweep.evaluateEnd, 1))
-	st.ScannedBlocks = m.sweep.scanned
-	st.PendingOperations = len(m.pending.byDeadline)
-	for reason := range planner.NumWaitReasons {
-		st.Waiting[m.effectiveWaitReason(reason)] += m.queues.waiting[reason]
+
+	totals := &m.registry.totals
+	stats := Stats{
+		Capacity:   totals.capacity,
+		Used:       totals.used,
+		NonDFSUsed: totals.nonDFSUsed,
+		Remaining:  totals.remaining,
+		PoolUsed:   totals.poolUsed,
 	}
-	b := &st.Blocks
-	b.Safe = m.safe
-	b.Tracked = m.replicas.used
-	b.Replicas = m.totalReplicas
-	b.UnderConstruction = int64(len(m.open))
-	b.Reserved = int64(len(m.reserved))
-	g := &m.grouped
-	st.Stripes = StripeStats{g.stripes, g.internalBlocks.degraded, g.internalBlocks.stuck, g.internalBlocks.reconstructed, g.internalBlocks.failed}
-	b.ByPriority = m.countBlocksByPriority()
-	for level, n := range b.ByPriority {
+	stats.Nodes.PendingTransfers = len(m.repairs)
+	stats.Nodes.PendingDead = m.sweep.dirtyStorages
+
+	stats.Scans = len(m.sweep.removal.storages) + m.sweep.nodes.Len() + int(min(m.sweep.evaluateEnd, 1))
+	stats.ScannedBlocks = m.sweep.scanned
+	stats.PendingOperations = len(m.pending.byDeadline)
+	for reason := range planner.NumWaitReasons {
+		stats.Waiting[m.effectiveWaitReason(reason)] += m.queues.waiting[reason]
+	}
+
+	blocks := &stats.Blocks
+	blocks.Safe = m.safe
+	blocks.Tracked = m.replicas.used
+	blocks.Replicas = m.totalReplicas
+	blocks.UnderConstruction = int64(len(m.open))
+	blocks.Reserved = int64(len(m.reserved))
+
+	grouped := &m.grouped
+	stats.Stripes = StripeStats{
+		GroupStats: grouped.stripes,
+		Degraded:   grouped.internalBlocks.degraded,
+		Waiting:    grouped.internalBlocks.stuck,
+		Rebuilds:   grouped.internalBlocks.reconstructed,
+		Failed:     grouped.internalBlocks.failed,
+	}
+
+	blocks.ByPriority = m.countBlocksByPriority()
+	for level, n := range blocks.ByPriority {
 		if level < planner.PriorityConversion {
-			b.LowRedundancy += n
+			blocks.LowRedundancy += n
 		}
 	}
-	b.Missing, b.MissingReplOne = b.ByPriority[planner.PriorityMissing], m.queues.missingReplOne
-	b.Corrupt, b.Excess = int64(len(m.replicas.corrupt)), m.excess
-	b.Corrupt += g.stripes.Corrupt - m.replicas.corruptInternalBlocks
-	b.Copied = m.copied
-	b.Timeouts = m.timeouts
-	st.Nodes.Expired = m.expired
-	st.Nodes.DigestMismatches = m.digestMismatches
-	b.Capacity = int64(len(m.replicas.pages)) << pageBits
-	b.PendingRepair, b.PendingDeletion = int64(len(m.repairs)), m.removals
-	b.PendingRecovery = m.recoveries
-	st.Parity, st.Groups = m.parityStats(), m.replicas.groups
-	st.Moves, st.DownRisk = m.mover.moveStats(), m.downScan.countBlocksAtRisk()
-	b.Future, b.FutureBytes = m.foreign.count, m.foreign.bytes
-	st.Stripes.FutureBytes = m.foreign.stripedBytes
-	st.Stripes.PendingDeletion = m.internalRemovals
-	return st
+	blocks.Missing = blocks.ByPriority[planner.PriorityMissing]
+	blocks.MissingReplOne = m.queues.missingReplOne
+	blocks.Excess = m.excess
+	// A block group counts as one corrupt block, however many of its internal blocks are corrupt.
+	blocks.Corrupt = int64(len(m.replicas.corrupt))
+	blocks.Corrupt += grouped.stripes.Corrupt - m.replicas.corruptInternalBlocks
+
+	blocks.Copied = m.copied
+	blocks.Timeouts = m.timeouts
+	stats.Nodes.Expired = m.expired
+	stats.Nodes.DigestMismatches = m.digestMismatches
+	blocks.Capacity = int64(len(m.replicas.pages)) << pageBits
+	blocks.PendingRepair, blocks.PendingDeletion = int64(len(m.repairs)), m.removals
+	blocks.PendingRecovery = m.recoveries
+
+	stats.Parity, stats.Groups = m.parityStats(), m.replicas.groups
+	stats.Moves, stats.DownRisk = m.mover.moveStats(), m.downScan.countBlocksAtRisk()
+	blocks.Future, blocks.FutureBytes = m.foreign.count, m.foreign.bytes
+	stats.Stripes.FutureBytes = m.foreign.stripedBytes
+	stats.Stripes.PendingDeletion = m.internalRemovals
+	return stats
 }
 
-func (m *Manager) addNodeStats(st *Stats, n *node, now time.Time) {
-	c := &st.Nodes
-	c.FailedVolumes += n.failedVolumes
-	c.Lost += n.lostCapacity
+func (m *Manager) addNodeStats(stats *Stats, n *node, now time.Time) {
+	nodes := &stats.Nodes
+	nodes.FailedVolumes += n.failedVolumes
+	nodes.Lost += n.lostCapacity
+
 	switch n.Admin {
 	case dfs.AdminDecommissioning:
-		c.Decommissioning++
+		nodes.Decommissioning++
 	case dfs.AdminDecommissioned:
-		c.Decommissioned++
+		nodes.Decommissioned++
 	case dfs.AdminEnteringMaintenance:
-		c.EnteringMaintenance++
+		nodes.EnteringMaintenance++
 	case dfs.AdminInMaintenance:
-		c.InMaintenance++
+		nodes.InMaintenance++
 	}
+
 	if !n.Alive {
-		c.Dead++
+		nodes.Dead++
 		return
 	}
-	c.Live++
+
+	nodes.Live++
 	state := m.describeNode(n, now)
 	if state.Stale {
-		c.Stale++
+		nodes.Stale++
 	}
 	if state.Suspect {
-		c.Suspect++
+		nodes.Suspect++
 	}
 	if state.Down {
-		c.Down++
+		nodes.Down++
 	} else if n.Admin == dfs.AdminNormal {
-		c.Healthy++
+		nodes.Healthy++
 	}
 	if state.Down && !n.isExpectedToStop() {
 		delay := max(time.Second, (m.cfg.heartbeatExpiry() - now.Sub(n.silentSince)).Round(time.Second))
-		c.RepairDelay = min(delay, cmp.Or(c.RepairDelay, delay))
+		nodes.RepairDelay = min(delay, cmp.Or(nodes.RepairDelay, delay))
 	}
 
-	c.Storages += len(n.storages)
+	nodes.Storages += len(n.storages)
 	for i := 0; n.Reporting && i < len(n.storages); i++ {
 		if !n.storages[i].FullyReported {
-			c.ReportsPending++
+			nodes.ReportsPending++
 		}
 	}
-	st.Xceivers += int64(n.Xceivers)
+	stats.Xceivers += int64(n.Xceivers)
 }
 
 func (m *Manager) parityStats() raidgroup.Stats {
-	g := &m.grouped.blocks
-	st := m.groups.Stats(g.stuck)
-	st.Degraded = g.degraded
-	st.Lost = g.lost
-	st.Rebuilds = g.reconstructed
-	st.Failed += g.failed
-	return st
+	counters := &m.grouped.blocks
+	stats := m.groups.Stats(counters.stuck)
+	stats.Degraded = counters.degraded
+	stats.Lost = counters.lost
+	stats.Rebuilds = counters.reconstructed
+	stats.Failed += counters.failed
+	return stats
 }

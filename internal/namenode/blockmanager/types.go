@@ -194,8 +194,11 @@ type RepairConfig struct {
 
 // CopyRateLimits sets the limits on streams and on the work per interval to those of from.
 func (r *RepairConfig) CopyRateLimits(from *RepairConfig) {
-	r.MaxStreams, r.MaxStreamsHard, r.hasNoStreamLimit = from.MaxStreams, from.MaxStreamsHard, from.hasNoStreamLimit
-	r.WorkMultiplier, r.hasNoWorkLimit = from.WorkMultiplier, from.hasNoWorkLimit
+	r.MaxStreams = from.MaxStreams
+	r.MaxStreamsHard = from.MaxStreamsHard
+	r.hasNoStreamLimit = from.hasNoStreamLimit
+	r.WorkMultiplier = from.WorkMultiplier
+	r.hasNoWorkLimit = from.hasNoWorkLimit
 }
 
 // Stats holds the cluster's DataNode, block and capacity statistics. Sizes are in bytes.
@@ -288,8 +291,8 @@ type DownRisk struct {
 // CountRepairable returns the number of blocks that can be repaired once the DataNodes are dead.
 func (r DownRisk) CountRepairable() int64 { return r.Last + r.Degraded + r.Reduced }
 
-// downScanner scans the blocks of the DataNodes that are down to compute the DownRisk. A scan starts
-// when that set changes, and periodically after that, because files change.
+// downScanner scans the blocks of the DataNodes that are down to compute the DownRisk. A scan
+// starts when that set changes, and periodically after that, because files change.
 type downScanner struct {
 	downSetHash int64 // hash of the set, to detect changes
 	staleNodes  int   // its members that are stale

@@ -27,8 +27,9 @@ import (
 type openBlock struct {
 	id dfs.BlockID
 	// replicas holds the pipeline's replicas and any other that was reported.
-	replicas      []openReplica
-	offered       []string                 // UUIDs of the DataNodes offered to the writer in place of failed ones
+	replicas []openReplica
+	// offered holds the UUIDs of the DataNodes offered to the writer in place of failed ones.
+	offered       []string
 	secondChances map[string]secondChances // by the UUID of a DataNode that the writer has excluded
 	complete      bool
 	completedAt   time.Time
@@ -44,7 +45,8 @@ type openBlock struct {
 	recoveryBegan    time.Time // when it offered the first of them
 }
 
-// RecordOpeningCall records the client call that has allocated a block or reopened it for an append.
+// RecordOpeningCall records the client call that has allocated a block or reopened it
+// for an append.
 func (m *Manager) RecordOpeningCall(id dfs.BlockID, call protocol.CallID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -62,12 +64,12 @@ func (m *Manager) RecordPendingClose(b dfs.Block) {
 		return
 	}
 
-	o := m.open[b.ID]
-	if o == nil { // after a restart, a block is unknown until its first report
+	open := m.open[b.ID]
+	if open == nil { // after a restart, a block is unknown until its first report
 		meta, _ := m.src.Block(b.ID)
-		o = m.getOrCreateOpenBlock(b.ID, meta)
+		open = m.getOrCreateOpenBlock(b.ID, meta)
 	}
-	o.finishedAs = b
+	open.finishedAs = b
 }
 
 // LookupPendingClose returns the argument of RecordPendingClose since the block was last opened, or
@@ -181,7 +183,8 @@ func (b *openBlock) deleteReplicas(match func(openReplica) bool) {
 // DataNode picks another storage if the chosen one has failed or is full. The original target would
 // count as a pending replica until it times out, delaying re-replication.
 func (b *openBlock) movePipelineTargetToStorage(s *storage) {
-	i := slices.IndexFunc(b.replicas, func(p openReplica) bool { return !p.reported && p.storage.node == s.node })
+	isUnreportedOnNode := func(p openReplica) bool { return !p.reported && p.storage.node == s.node }
+	i := slices.IndexFunc(b.replicas, isUnreportedOnNode)
 	if i >= 0 && b.findReplica(s) == nil {
 		b.replicas[i].releaseScheduledSpace()
 		b.replicas[i].storage.open.remove(b.id)
@@ -198,53 +201,61 @@ func (b *openBlock) removeReplica(s *storage) {
 
 // getOrCreateOpenBlock returns the openBlock for id, creating it if needed. If the block was
 // complete, its replicas move from the block table to the openBlock.
-func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f protocol.BlockMeta) *openBlock {
-	r := m.replicas.getOrCreateRecord(id)
-	b := m.open[id]
-	if b == nil {
-		b = &openBlock{id: id}
-		m.open[id] = b
-		r.flags |= flagOpen
+func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, meta protocol.BlockMeta) *openBlock {
+	record := m.replicas.getOrCreateRecord(id)
+	open := m.open[id]
+	if open == nil {
+		open = &openBlock{id: id}
+		m.open[id] = open
+		record.flags |= flagOpen
 	}
-	m.cancelPipelineReportTimeout(b)
-	m.cancelRepair(id, r)
+	m.cancelPipelineReportTimeout(open)
+	m.cancelRepair(id, record)
 
-	if r.slots[0] != 0 {
-		b.offered = nil // those offers were made to the previous writer
+	if record.slots[0] != 0 {
+		open.offered = nil // those offers were made to the previous writer
 	}
-	for r.slots[0] != 0 {
-		sl := r.slots[0]
-		s := m.replicas.storageOfReplica(sl)
-		p := openReplica{storage: s, target: sl&(slotCorrupt|slotExcess) == 0, reported: true,
-			state: dfs.ReplicaFinalized, genStamp: f.GenStamp, length: f.Length, lastReportID: s.fullReport.id}
-		p.fallback = !p.target
-		p.verified = sl&slotVerified != 0
+	for record.slots[0] != 0 {
+		slot := record.slots[0]
+		s := m.replicas.storageOfReplica(slot)
+		replica := openReplica{
+			storage:      s,
+			target:       slot&(slotCorrupt|slotExcess) == 0,
+			reported:     true,
+			state:        dfs.ReplicaFinalized,
+			genStamp:     meta.GenStamp,
+			length:       meta.Length,
+			lastReportID: s.fullReport.id,
+		}
+		replica.fallback = !replica.target
+		replica.verified = slot&slotVerified != 0
 		if bad, ok := m.replicas.findCorruptReplica(id, s); ok {
-			p.genStamp, p.length = bad.genStamp, -1
+			replica.genStamp, replica.length = bad.genStamp, -1
 		}
 
-		if !s.Lost && b.findReplica(s) == nil {
-			b.addReplica(p)
+		if !s.Lost && open.findReplica(s) == nil {
+			open.addReplica(replica)
 		}
-		m.removeReplica(id, r, &r.slots[0])
+		m.removeReplica(id, record, &record.slots[0])
 	}
-	m.setBlockSafeFlag(r, false)
-	return b
+
+	m.setBlockSafeFlag(record, false)
+	return open
 }
 
 // removeOpenBlock removes a block's openBlock entry. The caller must have moved its replicas to the
 // block table or invalidated them.
-func (m *Manager) removeOpenBlock(id dfs.BlockID, r *blockRecord) {
+func (m *Manager) removeOpenBlock(id dfs.BlockID, record *blockRecord) {
 	m.cancelPipelineReportTimeout(m.open[id])
-	if o := m.open[id]; o != nil {
-		m.withdrawRecoveryOffers(o, nil)
-		m.setRecoveryID(o, 0)
-		for _, p := range o.replicas {
-			p.storage.open.remove(id)
+	if open := m.open[id]; open != nil {
+		m.withdrawRecoveryOffers(open, nil)
+		m.setRecoveryID(open, 0)
+		for _, replica := range open.replicas {
+			replica.storage.open.remove(id)
 		}
 	}
 	delete(m.open, id)
-	r.flags &^= flagOpen
+	record.flags &^= flagOpen
 }
 
 // BlockAllocated records a new block and its targets. For a block group, target i receives the
@@ -253,6 +264,7 @@ func (m *Manager) BlockAllocated(now time.Time, b dfs.Block, targets []protocol.
 	if !isBlockIDInTableRange(b.ID) {
 		return
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
@@ -261,30 +273,33 @@ func (m *Manager) BlockAllocated(now time.Time, b dfs.Block, targets []protocol.
 	}
 
 	var blockBuf singleBlockBuffer
-	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
-		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
-		targets := locationsForBlock(u.ID, targets)
-		if o.replicas == nil {
-			o.replicas = make([]openReplica, 0, len(targets))
+	for _, block := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
+		meta := protocol.BlockMeta{GenStamp: block.GenStamp, Length: block.Length}
+		open := m.getOrCreateOpenBlock(block.ID, meta)
+
+		targets := locationsForBlock(block.ID, targets)
+		if open.replicas == nil {
+			open.replicas = make([]openReplica, 0, len(targets))
 		}
-		for _, t := range targets {
-			s := m.registry.lookupStorage(t.Node.UUID, t.Storage)
-			o.addPipelineTarget(s)
+		for _, target := range targets {
+			s := m.registry.lookupStorage(target.Node.UUID, target.Storage)
+			open.addPipelineTarget(s)
 			if s != nil {
 				m.resumeLeavingService(s.node)
 			}
 		}
-		if !u.ID.IsStriped() {
-			m.groups.BindReservationToBlock(u.ID, targets)
+
+		if !block.ID.IsStriped() {
+			m.groups.BindReservationToBlock(block.ID, targets)
 		}
-		m.standby.processDeferredReports(u.ID)
+		m.standby.processDeferredReports(block.ID)
 	}
 }
 
 // addPipelineTarget makes storage s a target of the write pipeline. It ignores a nil storage.
 func (b *openBlock) addPipelineTarget(s *storage) {
-	if p := b.findReplica(s); p != nil { // the storage has already reported a replica
-		p.target = true
+	if replica := b.findReplica(s); replica != nil { // the storage has already reported a replica
+		replica.target = true
 	} else if s != nil {
 		s.incScheduledBlocks()
 		b.addReplica(openReplica{storage: s, target: true})
@@ -293,11 +308,11 @@ func (b *openBlock) addPipelineTarget(s *storage) {
 
 // removeUnreportedNonTargetReplicas keeps only pipeline targets and replicas that were reported.
 func (b *openBlock) removeUnreportedNonTargetReplicas() {
-	b.deleteReplicas(func(p openReplica) bool {
-		if p.target || p.reported {
+	b.deleteReplicas(func(replica openReplica) bool {
+		if replica.target || replica.reported {
 			return false
 		}
-		p.releaseScheduledSpace()
+		replica.releaseScheduledSpace()
 		return true
 	})
 }
@@ -314,6 +329,7 @@ func (m *Manager) BlockReopened(now time.Time, b dfs.Block) {
 	if !isBlockIDInTableRange(b.ID) {
 		return
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
@@ -322,10 +338,11 @@ func (m *Manager) BlockReopened(now time.Time, b dfs.Block) {
 	}
 
 	var blockBuf singleBlockBuffer
-	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
-		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
-		o.recoveryAttempts = 0
-		m.standby.processDeferredReports(u.ID)
+	for _, block := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
+		meta := protocol.BlockMeta{GenStamp: block.GenStamp, Length: block.Length}
+		open := m.getOrCreateOpenBlock(block.ID, meta)
+		open.recoveryAttempts = 0
+		m.standby.processDeferredReports(block.ID)
 	}
 }
 
@@ -334,13 +351,14 @@ func (m *Manager) BlockReopened(now time.Time, b dfs.Block) {
 // learn of them from block reports.
 func (m *Manager) PipelineChanged(now time.Time, b dfs.Block) {
 	m.BlockReopened(now, b)
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, o := range m.lookupOpenBlocks(b.ID) {
-		for i := range o.replicas {
-			p := &o.replicas[i]
-			p.fallback = p.genStamp < b.GenStamp && (p.fallback || p.target)
-			p.target = false
+	for _, open := range m.lookupOpenBlocks(b.ID) {
+		for i := range open.replicas {
+			replica := &open.replicas[i]
+			replica.fallback = replica.genStamp < b.GenStamp && (replica.fallback || replica.target)
+			replica.target = false
 		}
 	}
 }
@@ -348,8 +366,8 @@ func (m *Manager) PipelineChanged(now time.Time, b dfs.Block) {
 // isBlockIncomplete reports whether block id exists in the namespace and is not complete.
 // Notifications can be late: the namespace may already have applied a later edit.
 func (m *Manager) isBlockIncomplete(id dfs.BlockID) bool {
-	f, ok := m.src.Block(id)
-	return ok && f.State != protocol.BlockCompleted
+	meta, ok := m.src.Block(id)
+	return ok && meta.State != protocol.BlockCompleted
 }
 
 // SetPipeline replaces the expected locations of b with the DataNodes of its new pipeline. For a
@@ -358,6 +376,7 @@ func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DataNodeID
 	if !isBlockIDInTableRange(b.ID) {
 		return
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
@@ -366,64 +385,71 @@ func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DataNodeID
 	}
 
 	var blockBuf singleBlockBuffer
-	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
-		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
-		storages := locationsForBlock(u.ID, storages)
-		o.clearPipelineTargets()
-		for i, id := range locationsForBlock(u.ID, nodes) {
+	for _, block := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
+		meta := protocol.BlockMeta{GenStamp: block.GenStamp, Length: block.Length}
+		open := m.getOrCreateOpenBlock(block.ID, meta)
+
+		storages := locationsForBlock(block.ID, storages)
+		open.clearPipelineTargets()
+		for i, id := range locationsForBlock(block.ID, nodes) {
 			uuid := ""
 			if i < len(storages) {
 				uuid = storages[i]
 			}
-			o.addPipelineTarget(m.registry.lookupStorage(id.UUID, uuid))
+			open.addPipelineTarget(m.registry.lookupStorage(id.UUID, uuid))
 		}
-		o.removeUnreportedNonTargetReplicas()
+		open.removeUnreportedNonTargetReplicas()
 
-		m.withdrawRecoveryOffers(o, nil)
-		m.setRecoveryID(o, 0)
-		o.primary = nil
+		m.withdrawRecoveryOffers(open, nil)
+		m.setRecoveryID(open, 0)
+		open.primary = nil
 	}
 }
 
 // processOpenBlockReplicaReport handles a reported replica of a block under construction. It
 // ignores a delayed report of an earlier replica state.
-func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state dfs.ReplicaState, f protocol.BlockMeta, kind reportKind) {
-	o := m.getOrCreateOpenBlock(b.ID, f)
-	if b.GenStamp >= f.GenStamp { // a replica with an older genstamp is not in the current pipeline
-		o.movePipelineTargetToStorage(s)
+func (m *Manager) processOpenBlockReplicaReport(
+	s *storage, b dfs.Block, state dfs.ReplicaState, meta protocol.BlockMeta, kind reportKind,
+) {
+	open := m.getOrCreateOpenBlock(b.ID, meta)
+	if b.GenStamp >= meta.GenStamp { // a replica with an older genstamp is not in the current pipeline
+		open.movePipelineTargetToStorage(s)
 	}
-	p := o.findReplica(s)
-	if p == nil {
-		p = o.addReplica(openReplica{storage: s})
+	replica := open.findReplica(s)
+	if replica == nil {
+		replica = open.addReplica(openReplica{storage: s})
 	}
-	p.lastReportID = s.fullReport.id
+	replica.lastReportID = s.fullReport.id
 
 	// Only an append without a new generation stamp reopens a finalized replica under the same one.
-	isReopened := b.GenStamp == p.genStamp && p.state == dfs.ReplicaFinalized && state != dfs.ReplicaFinalized
-	isAppend := isReopened && b.Length >= p.length && b.GenStamp == m.src.Reopening(b.ID).Block.GenStamp
-	isDelayed := b.GenStamp < p.genStamp || (isReopened && !isAppend)
-	if kind != fullBlockReport && p.reported && isDelayed {
-		m.standby.deferIfReopened(s, b, state, dfs.Block{GenStamp: p.genStamp, Length: p.length})
+	isReopened := b.GenStamp == replica.genStamp &&
+		replica.state == dfs.ReplicaFinalized && state != dfs.ReplicaFinalized
+	isAppend := isReopened && b.Length >= replica.length &&
+		b.GenStamp == m.src.Reopening(b.ID).Block.GenStamp
+	isDelayed := b.GenStamp < replica.genStamp || (isReopened && !isAppend)
+	if kind != fullBlockReport && replica.reported && isDelayed {
+		m.standby.deferIfReopened(s, b, state, dfs.Block{GenStamp: replica.genStamp, Length: replica.length})
 		return
 	}
 
-	if !p.reported && p.target && state == dfs.ReplicaFinalized {
-		p.releaseScheduledSpace()
+	if !replica.reported && replica.target && state == dfs.ReplicaFinalized {
+		replica.releaseScheduledSpace()
 	}
-	if b.GenStamp > p.genStamp && b.GenStamp >= f.GenStamp {
-		p.fallback = false
+	if b.GenStamp > replica.genStamp && b.GenStamp >= meta.GenStamp {
+		replica.fallback = false
 	}
 
 	// A deferred report may stem from the first full block report after a restart.
-	staysVerified := kind == fullBlockReport && p.verified && s.FullyReported
-	p.verified = kind == incrementalReport || staysVerified
-	p.missing = false
+	staysVerified := kind == fullBlockReport && replica.verified && s.FullyReported
+	replica.verified = kind == incrementalReport || staysVerified
+	replica.missing = false
 	// The full report of a DataNode that can verify says itself which replicas are corrupt.
-	p.corrupt = p.corrupt && p.genStamp == b.GenStamp && (kind != fullBlockReport || s.node.IsHadoop)
-	p.reported = true
-	p.state = state
-	p.genStamp = b.GenStamp
-	p.length = b.Length
+	replica.corrupt = replica.corrupt && replica.genStamp == b.GenStamp &&
+		(kind != fullBlockReport || s.node.IsHadoop)
+	replica.reported = true
+	replica.state = state
+	replica.genStamp = b.GenStamp
+	replica.length = b.Length
 
 	if state == dfs.ReplicaFinalized && m.cfg.OnFinalized != nil {
 		m.cfg.OnFinalized(b.ID.Group())
@@ -435,23 +461,25 @@ func (m *Manager) BlockCompleted(now time.Time, b dfs.Block) {
 	if !isBlockIDInTableRange(b.ID) {
 		return
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	f, ok := m.src.Source.Block(b.ID)
-	if !ok || f.State != protocol.BlockCompleted || f.GenStamp != b.GenStamp {
+	meta, ok := m.src.Source.Block(b.ID)
+	if !ok || meta.State != protocol.BlockCompleted || meta.GenStamp != b.GenStamp {
 		return
 	}
 
 	var blockBuf singleBlockBuffer
-	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
-		if u.Length > 0 || !u.ID.IsStriped() {
-			m.completeBlock(u)
-			m.standby.processDeferredReports(u.ID)
-		} else if o := m.open[u.ID]; o != nil { // the block group is too short to have this internal block
-			o.clearPipelineTargets()
-			o.removeUnreportedNonTargetReplicas()
-			m.removeBlock(u)
+	for _, block := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
+		if block.Length > 0 || !block.ID.IsStriped() {
+			m.completeBlock(block)
+			m.standby.processDeferredReports(block.ID)
+		} else if open := m.open[block.ID]; open != nil {
+			// The block group is too short to have this internal block.
+			open.clearPipelineTargets()
+			open.removeUnreportedNonTargetReplicas()
+			m.removeBlock(block)
 		}
 	}
 
@@ -467,111 +495,121 @@ func (m *Manager) BlockCompleted(now time.Time, b dfs.Block) {
 //	target that has not reported yet     awaited: its report usually follows within milliseconds
 func (m *Manager) completeBlock(b dfs.Block) {
 	m.removeReservation(b.ID)
-	r := m.replicas.getOrCreateRecord(b.ID)
-	o := m.open[b.ID]
-	if o == nil {
-		o = &openBlock{id: b.ID}
+	record := m.replicas.getOrCreateRecord(b.ID)
+	open := m.open[b.ID]
+	if open == nil {
+		open = &openBlock{id: b.ID}
 	}
 
-	for i, p := range o.replicas {
+	for i, replica := range open.replicas {
 		// A standby is not told which DataNodes took part in a block recovery.
-		o.replicas[i].target = p.target && (!m.standby.enabled || p.genStamp >= b.GenStamp)
+		open.replicas[i].target = replica.target && (!m.standby.enabled || replica.genStamp >= b.GenStamp)
 	}
 
-	o.deleteReplicas(func(p openReplica) bool {
-		isFinal := p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp
+	open.deleteReplicas(func(replica openReplica) bool {
+		isFinal := replica.state == dfs.ReplicaFinalized && replica.genStamp == b.GenStamp
 		// A target with an older generation stamp may have yet to report the current one.
-		hasWrongStamp := p.genStamp > b.GenStamp || (p.genStamp < b.GenStamp && !p.target)
+		hasWrongStamp := replica.genStamp > b.GenStamp || (replica.genStamp < b.GenStamp && !replica.target)
 
+		bad := corruptReplica{storage: replica.storage, genStamp: replica.genStamp}
 		switch {
-		case p.storage.Lost:
-		case p.reported && isFinal && p.length == b.Length:
-			m.addReplica(b.ID, r, p.storage)
-			if p.verified {
-				m.markReplicaVerified(r, p.storage)
+		case replica.storage.Lost:
+		case replica.reported && isFinal && replica.length == b.Length:
+			m.addReplica(b.ID, record, replica.storage)
+			if replica.verified {
+				m.markReplicaVerified(record, replica.storage)
 			}
-			if p.corrupt {
-				m.addCorruptReplica(b.ID, r, corruptReplica{storage: p.storage, genStamp: p.genStamp})
+			if replica.corrupt {
+				m.addCorruptReplica(b.ID, record, bad)
 			}
-		case p.reported && (hasWrongStamp || (isFinal && p.length != b.Length)):
-			m.addCorruptReplica(b.ID, r, corruptReplica{storage: p.storage, genStamp: p.genStamp, stale: true})
-			m.standby.deferIfAppended(p.storage, dfs.Block{ID: b.ID, GenStamp: p.genStamp, Length: p.length}, b)
-		case p.target || p.genStamp == b.GenStamp:
+		case replica.reported && (hasWrongStamp || (isFinal && replica.length != b.Length)):
+			bad.stale = true
+			m.addCorruptReplica(b.ID, record, bad)
+			reported := dfs.Block{ID: b.ID, GenStamp: replica.genStamp, Length: replica.length}
+			m.standby.deferIfAppended(replica.storage, reported, b)
+		case replica.target || replica.genStamp == b.GenStamp:
 			return false
 		}
 		return true
 	})
 
-	if len(o.replicas) > 0 {
-		o.complete = true
-		o.completedAt = m.now
-		o.openedBy, o.finishedAs = protocol.CallID{}, dfs.Block{} // another NameNode may serve the next append
-		m.withdrawRecoveryOffers(o, nil)
-		m.setRecoveryID(o, 0)
-		o.primary = nil
-		m.open[b.ID] = o
-		r.flags |= flagOpen
-		m.startPipelineReportTimeout(o)
+	if len(open.replicas) > 0 {
+		open.complete = true
+		open.completedAt = m.now
+		// Another NameNode may serve the next append.
+		open.openedBy, open.finishedAs = protocol.CallID{}, dfs.Block{}
+		m.withdrawRecoveryOffers(open, nil)
+		m.setRecoveryID(open, 0)
+		open.primary = nil
+		m.open[b.ID] = open
+		record.flags |= flagOpen
+		m.startPipelineReportTimeout(open)
 	} else {
-		m.removeOpenBlock(b.ID, r)
+		m.removeOpenBlock(b.ID, record)
 	}
 
-	m.recomputeBlockSafeFlag(b.ID, r, true)
+	m.recomputeBlockSafeFlag(b.ID, record, true)
 	if !b.ID.IsStriped() {
 		m.evaluateBlockRedundancy(b.ID)
-	} else if f, ok := m.src.Block(b.ID); ok { // an internal block's redundancy is evaluated with its block group
-		m.updateParityGroupMembershipFlags(b.ID, r, f)
+	} else if meta, ok := m.src.Block(b.ID); ok {
+		// An internal block's redundancy is evaluated with its block group.
+		m.updateParityGroupMembershipFlags(b.ID, record, meta)
 	}
 }
 
 // startPipelineReportTimeout sets a deadline for a complete block's DataNodes to report it.
-func (m *Manager) startPipelineReportTimeout(o *openBlock) {
-	m.addPendingOperation(operationKey{block: o.id}, min(m.cfg.Liveness.Stale, m.cfg.Repair.PendingTimeout))
+func (m *Manager) startPipelineReportTimeout(open *openBlock) {
+	m.addPendingOperation(operationKey{block: open.id}, min(m.cfg.Liveness.Stale, m.cfg.Repair.PendingTimeout))
 }
 
 // cancelPipelineReportTimeout stops waiting for a complete block's replica reports, and clears
-// o.complete. It does nothing if o is nil or under construction.
-func (m *Manager) cancelPipelineReportTimeout(o *openBlock) {
-	if o != nil && o.complete {
-		o.complete = false
-		m.removePendingOperation(m.pending.find(protocol.CmdNone, nil, o.id))
+// open.complete. It does nothing if open is nil or under construction.
+func (m *Manager) cancelPipelineReportTimeout(open *openBlock) {
+	if open != nil && open.complete {
+		open.complete = false
+		m.removePendingOperation(m.pending.find(protocol.CmdNone, nil, open.id))
 	}
 }
 
 // trackUnfinishedReplica records an unfinished replica that has the generation stamp of its
 // complete block. It becomes stale unless its pipeline or recovery finalizes it in time.
 func (m *Manager) trackUnfinishedReplica(
-	s *storage, b dfs.Block, state dfs.ReplicaState, r *blockRecord,
+	s *storage, b dfs.Block, state dfs.ReplicaState, record *blockRecord,
 ) {
-	o := m.open[b.ID]
-	if o == nil {
-		o = &openBlock{id: b.ID, complete: true, completedAt: m.now}
-		m.open[b.ID] = o
-		r.flags |= flagOpen
-		m.startPipelineReportTimeout(o)
+	open := m.open[b.ID]
+	if open == nil {
+		open = &openBlock{id: b.ID, complete: true, completedAt: m.now}
+		m.open[b.ID] = open
+		record.flags |= flagOpen
+		m.startPipelineReportTimeout(open)
 	}
 
-	o.movePipelineTargetToStorage(s)
-	p := o.findReplica(s)
-	if p == nil {
-		p = o.addReplica(openReplica{storage: s})
+	open.movePipelineTargetToStorage(s)
+	replica := open.findReplica(s)
+	if replica == nil {
+		replica = open.addReplica(openReplica{storage: s})
 	}
-	*p = openReplica{
-		storage: s, target: p.target, reported: true, lastReportID: s.fullReport.id,
-		state: state, genStamp: b.GenStamp, length: b.Length,
+	*replica = openReplica{
+		storage:      s,
+		target:       replica.target,
+		reported:     true,
+		lastReportID: s.fullReport.id,
+		state:        state,
+		genStamp:     b.GenStamp,
+		length:       b.Length,
 	}
 }
 
 // stopAwaitingReplica stops expecting storage s to report its replica of a complete block.
-func (m *Manager) stopAwaitingReplica(id dfs.BlockID, r *blockRecord, s *storage) {
-	if r.flags&flagOpen == 0 {
+func (m *Manager) stopAwaitingReplica(id dfs.BlockID, record *blockRecord, s *storage) {
+	if record.flags&flagOpen == 0 {
 		return
 	}
-	o := m.open[id]
-	o.movePipelineTargetToStorage(s)
-	o.removeReplica(s)
-	if len(o.replicas) == 0 {
-		m.removeOpenBlock(id, r)
+	open := m.open[id]
+	open.movePipelineTargetToStorage(s)
+	open.removeReplica(s)
+	if len(open.replicas) == 0 {
+		m.removeOpenBlock(id, record)
 	}
 }
 
@@ -581,19 +619,24 @@ func (m *Manager) stopAwaitingReplica(id dfs.BlockID, r *blockRecord, s *storage
 // Repair.PendingTimeout. Any other gets only Liveness.Stale, because the writer has probably
 // dropped it from the pipeline without this NameNode's knowledge.
 func (m *Manager) expireUnreportedReplicas(id dfs.BlockID) {
-	o := m.open[id]
-	r := m.replicas.lookupRecord(id)
-	f, _ := m.src.Block(id)
-	isWriting := func(p openReplica) bool { return p.reported && p.genStamp == f.GenStamp && !p.storage.Lost }
-	if m.now.Sub(o.completedAt) < m.cfg.Repair.PendingTimeout && slices.ContainsFunc(o.replicas, isWriting) {
-		m.startPipelineReportTimeout(o)
+	open := m.open[id]
+	record := m.replicas.lookupRecord(id)
+	meta, _ := m.src.Block(id)
+
+	isWriting := func(replica openReplica) bool {
+		return replica.reported && replica.genStamp == meta.GenStamp && !replica.storage.Lost
+	}
+	mayWait := m.now.Sub(open.completedAt) < m.cfg.Repair.PendingTimeout
+	if mayWait && slices.ContainsFunc(open.replicas, isWriting) {
+		m.startPipelineReportTimeout(open)
 		return
 	}
 
-	m.removeOpenBlock(id, r)
-	for _, p := range o.replicas {
-		if p.reported && !p.storage.Lost { // a reported replica that was never finalized is stale
-			m.addCorruptReplica(id, r, corruptReplica{storage: p.storage, genStamp: p.genStamp, stale: true})
+	m.removeOpenBlock(id, record)
+	for _, replica := range open.replicas {
+		if replica.reported && !replica.storage.Lost { // a reported replica that was never finalized is stale
+			bad := corruptReplica{storage: replica.storage, genStamp: replica.genStamp, stale: true}
+			m.addCorruptReplica(id, record, bad)
 		}
 	}
 

@@ -11,18 +11,20 @@ import (
 func (m *Manager) IsNodeInPipeline(id dfs.BlockID, uuid string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	b := m.open[id]
-	if b == nil || slices.Contains(b.offered, uuid) {
+
+	open := m.open[id]
+	if open == nil || slices.Contains(open.offered, uuid) {
 		return true
 	}
-	known := false
-	for _, p := range b.replicas {
-		if p.target && p.storage.node.ID.UUID == uuid {
+
+	isPipelineKnown := false
+	for _, replica := range open.replicas {
+		if replica.target && replica.storage.node.ID.UUID == uuid {
 			return true
 		}
-		known = known || p.target
+		isPipelineKnown = isPipelineKnown || replica.target
 	}
-	return !known
+	return !isPipelineKnown
 }
 
 // IsNodeRegistered reports whether a DataNode with this UUID and transfer address is registered.
