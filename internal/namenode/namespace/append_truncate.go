@@ -23,60 +23,68 @@ import (
 
 // resolveClosedFile returns the inode slot of the closed file that an append or truncate will
 // reopen.
-func (s *State) resolveClosedFile(opName string, id dfs.InodeID, permHash uint64, holder, machine string) (uint32, error) {
-	i, err := s.resolveIfStillAuthorized(id, permHash)
+func (s *State) resolveClosedFile(
+	opName string, id dfs.InodeID, permHash uint64, holder, machine string,
+) (uint32, error) {
+	slot, err := s.resolveIfStillAuthorized(id, permHash)
 	if err != nil {
 		return 0, err
 	}
-	in := s.tree.InodeAt(i)
-	if !in.IsFile() {
-		path := s.tree.FullPath(i)
+
+	file := s.tree.InodeAt(slot)
+	if !file.IsFile() {
+		path := s.tree.FullPath(slot)
 		return 0, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path is not a file: " + path}
 	}
-	if in.HasFlag(inode.FlagOpen) {
-		return 0, s.alreadyBeingCreatedError(opName, i, holder, machine)
+	if file.HasFlag(inode.FlagOpen) {
+		return 0, s.alreadyBeingCreatedError(opName, slot, holder, machine)
 	}
 	if !s.tree.HasRoomForString(machine) {
 		return 0, dfs.Errorf(dfs.Other, "too many different host names")
 	}
-	return i, nil
+	return slot, nil
 }
 
 // alreadyBeingCreatedError returns HDFS's AlreadyBeingCreatedException for a file that is open for
 // writing. The message names the lease holder, because a client that finds its own name there waits
 // and retries.
 func (s *State) alreadyBeingCreatedError(opName string, fileSlot uint32, holder, machine string) error {
-	in := s.tree.InodeAt(fileSlot)
-	owner := s.tree.LeaseHolder(in)
-	reason := "this file lease is currently owned by " + owner + " on " + s.tree.ClientMachine(in)
+	file := s.tree.InodeAt(fileSlot)
+	owner := s.tree.LeaseHolder(file)
+	reason := "this file lease is currently owned by " + owner + " on " + s.tree.ClientMachine(file)
 	if owner == holder {
 		reason = holder + " is already the current lease holder."
 	}
+
 	path := s.tree.FullPath(fileSlot)
-	return &dfs.Error{Kind: dfs.BeingCreated, Path: path,
-		Msg: "Failed to " + opName + " " + path + " for " + holder + " on " + machine + " because " + reason}
+	return &dfs.Error{
+		Kind: dfs.BeingCreated,
+		Path: path,
+		Msg: "Failed to " + opName + " " + path + " for " + holder + " on " + machine +
+			" because " + reason,
+	}
 }
 
 // checkAppend validates an append and returns the file's inode slot. Reopening a partial last block
 // needs quota for the full block size. A block that is full or in a parity group is not reopened.
-func (s *State) checkAppend(o *op.Append) (uint32, error) {
-	i, err := s.resolveClosedFile("APPEND_FILE", o.File, o.Auth, o.Holder, o.Machine)
+func (s *State) checkAppend(edit *op.Append) (uint32, error) {
+	slot, err := s.resolveClosedFile("APPEND_FILE", edit.File, edit.Auth, edit.Holder, edit.Machine)
 	if err != nil {
 		return 0, err
 	}
-	in := s.tree.InodeAt(i)
-	if in.IsStriped() && !o.NewBlock {
+	file := s.tree.InodeAt(slot)
+	if file.IsStriped() && !edit.NewBlock {
 		return 0, ErrStripedAppend()
 	}
 
-	last := s.tree.LastBlockRef(i)
-	mayReopenLast := last != 0 && !o.NewBlock && !s.restorePointRequiresNewBlock(i)
+	last := s.tree.LastBlockRef(slot)
+	mayReopenLast := last != 0 && !edit.NewBlock && !s.restorePointRequiresNewBlock(slot)
 	if mayReopenLast {
-		if b := s.tree.BlockAt(last); b.Size() < in.BlockSize() && !s.groups.isInParityGroup(b) {
-			return i, s.tree.VerifyQuotaForFileGrowth(i, in.BlockSize()-b.Size())
+		if b := s.tree.BlockAt(last); b.Size() < file.BlockSize() && !s.groups.isInParityGroup(b) {
+			return slot, s.tree.VerifyQuotaForFileGrowth(slot, file.BlockSize()-b.Size())
 		}
 	}
-	return i, nil
+	return slot, nil
 }
 
 // SnapshotRequiresAppendToNewBlock reports whether an append must leave a file's partial last block
@@ -87,7 +95,8 @@ func (s *State) SnapshotRequiresAppendToNewBlock(file dfs.InodeID) bool {
 		(s.snapshotExtendsPastLastBlock(i) || s.endsInBlockFromBeforeUpgrade(i))
 }
 
-// restorePointRequiresNewBlock repeats that check when the append is applied.
+// restorePointRequiresNewBlock repeats the check of SnapshotRequiresAppendToNewBlock when the
+// append is applied.
 func (s *State) restorePointRequiresNewBlock(slot uint32) bool {
 	return s.history.snap.window.pointCount > 0 &&
 		(s.snapshotExtendsPastLastBlock(slot) || s.endsInBlockFromBeforeUpgrade(slot))
@@ -98,17 +107,19 @@ func (s *State) snapshotExtendsPastLastBlock(slot uint32) bool {
 	if last == 0 {
 		return false
 	}
-	id, block := s.tree.InodeAt(slot).ID(), s.tree.BlockAt(last).ID()
-	if s.history.isBlockSealed(id, block) {
+	fileID, blockID := s.tree.InodeAt(slot).ID(), s.tree.BlockAt(last).ID()
+	if s.history.isBlockSealed(fileID, blockID) {
 		return true
 	}
-	claimants, _ := s.history.snap.claimants.Get(id)
-	return slices.ContainsFunc(append([]uint64{id}, claimants...), func(file uint64) bool {
-		list, _ := s.history.snap.versions.Get(file)
-		return slices.ContainsFunc(list, func(v inodeVersion) bool {
-			k := slices.Index(v.blocks, block)
-			return k >= 0 && k < len(v.blocks)-1
-		})
+
+	hasBlocksAfterLast := func(version inodeVersion) bool {
+		i := slices.Index(version.blocks, blockID)
+		return i >= 0 && i < len(version.blocks)-1
+	}
+	claimants, _ := s.history.snap.claimants.Get(fileID)
+	return slices.ContainsFunc(append([]uint64{fileID}, claimants...), func(file uint64) bool {
+		versions, _ := s.history.snap.versions.Get(file)
+		return slices.ContainsFunc(versions, hasBlocksAfterLast)
 	})
 }
 
@@ -120,6 +131,7 @@ func (s *State) LookupAppendTime(file dfs.InodeID, block dfs.BlockID) int64 {
 	if slot == 0 || s.tree.LastBlockRef(slot) == 0 {
 		return 0
 	}
+
 	in, last := s.tree.InodeAt(slot), s.tree.BlockAt(s.tree.LastBlockRef(slot))
 	if last.PublicID() != block || in.Size()%in.BlockSize() <= last.Size() {
 		return 0
@@ -129,97 +141,110 @@ func (s *State) LookupAppendTime(file dfs.InodeID, block dfs.BlockID) int64 {
 
 // reopenFileForAppend applies an append op. The last block keeps its generation stamp until the
 // client sets up the pipeline. The new stamp then makes replicas outside the pipeline stale.
-func (s *State) reopenFileForAppend(o *op.Append) (any, error) {
-	i, err := s.checkAppend(o)
+func (s *State) reopenFileForAppend(edit *op.Append) (any, error) {
+	slot, err := s.checkAppend(edit)
 	if err != nil {
 		return nil, err
 	}
-	return s.reopenFile(i, o), nil
+	return s.reopenFile(slot, edit), nil
 }
 
-func (s *State) reopenFile(i uint32, o *op.Append) *op.AppendResult {
-	r := &op.AppendResult{}
-	newBlock := o.NewBlock || s.restorePointRequiresNewBlock(i)
-	e := s.tree.EditInode(i, inode.Update)
-	e.OpenForWriting(o.Holder, o.Machine, 0)
+func (s *State) reopenFile(slot uint32, edit *op.Append) *op.AppendResult {
+	result := &op.AppendResult{}
+	newBlock := edit.NewBlock || s.restorePointRequiresNewBlock(slot)
+	editor := s.tree.EditInode(slot, inode.Update)
+	editor.OpenForWriting(edit.Holder, edit.Machine, 0)
 
-	in := s.tree.InodeAt(i)
-	if last := s.tree.LastBlockRef(i); last != 0 && !newBlock {
-		if b := s.tree.BlockAt(last); b.Size() < in.BlockSize() && !s.groups.isInParityGroup(b) {
-			e.UpdateBlock(last, b.GenStamp(), b.Size(), protocol.BlockUnderConstruction)
-			e.SetPipeline(s.tree.BlockAt(last).PublicID(), o.Pipeline)
+	file := s.tree.InodeAt(slot)
+	if last := s.tree.LastBlockRef(slot); last != 0 && !newBlock {
+		if b := s.tree.BlockAt(last); b.Size() < file.BlockSize() && !s.groups.isInParityGroup(b) {
+			editor.UpdateBlock(last, b.GenStamp(), b.Size(), protocol.BlockUnderConstruction)
+			editor.SetPipeline(s.tree.BlockAt(last).PublicID(), edit.Pipeline)
 			info := s.blockInfo(last)
 			if s.FeatureLevel() >= feature.ClosedLengths {
-				e.SetClosedLength(info.Length)
+				editor.SetClosedLength(info.Length)
 			}
-			info.Offset = in.Size() - info.Length
-			r.Last = &info
+			info.Offset = file.Size() - info.Length
+			result.Last = &info
 		}
 	}
 
 	if s.events.isEnabled() {
-		s.events.recordEvent(protocol.Event{Kind: protocol.EventAppend, Path: s.tree.FullPath(i), NewBlock: o.NewBlock})
+		s.events.recordEvent(protocol.Event{
+			Kind:     protocol.EventAppend,
+			Path:     s.tree.FullPath(slot),
+			NewBlock: edit.NewBlock,
+		})
 	}
-	r.Status = s.fileStatus(i)
-	return r
+	result.Status = s.fileStatus(slot)
+	return result
 }
 
 // checkReassignLease validates the transfer of an open file to another lease holder. If the old
 // writer returns, its calls fail with LeaseExpired.
-func (s *State) checkReassignLease(o *op.ReassignLease) (uint32, error) {
-	if i := s.lookupSnapshotOnlyFile(o.File); i != 0 && s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
-		return i, nil
+func (s *State) checkReassignLease(edit *op.ReassignLease) (uint32, error) {
+	slot := s.lookupSnapshotOnlyFile(edit.File)
+	if slot != 0 && s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
+		return slot, nil
 	}
-	return s.resolveWritableFile(o.File, o.OldHolder, o.Auth)
+	return s.resolveWritableFile(edit.File, edit.OldHolder, edit.Auth)
 }
 
-func (s *State) reassignLease(o *op.ReassignLease) error {
-	i, err := s.checkReassignLease(o)
+func (s *State) reassignLease(edit *op.ReassignLease) error {
+	slot, err := s.checkReassignLease(edit)
 	if err != nil {
 		return err
 	}
-	s.tree.EditInode(i, inode.Unversioned).ReassignLease(o.Holder)
+	s.tree.EditInode(slot, inode.Unversioned).ReassignLease(edit.Holder)
 	return nil
 }
 
 // checkTruncate validates a truncate. While a truncate is pending, another to the same length is
 // accepted as a retry, and one to a different length must wait.
-func (s *State) checkTruncate(o *op.Truncate) (uint32, error) {
-	i, err := s.resolveIfStillAuthorized(o.File, o.Auth)
+func (s *State) checkTruncate(edit *op.Truncate) (uint32, error) {
+	slot, err := s.resolveIfStillAuthorized(edit.File, edit.Auth)
 	if err != nil {
 		return 0, err
 	}
-	if s.tree.InodeAt(i).IsStriped() {
-		return 0, dfs.Errorf(dfs.Unsupported, "Cannot truncate file with striped block %s", s.tree.FullPath(i))
+	if s.tree.InodeAt(slot).IsStriped() {
+		return 0, dfs.Errorf(dfs.Unsupported, "Cannot truncate file with striped block %s",
+			s.tree.FullPath(slot))
 	}
 
-	if in := s.tree.InodeAt(i); in.IsFile() && in.HasFlag(inode.FlagOpen) {
-		switch s.tree.PendingTruncate(in) {
+	if file := s.tree.InodeAt(slot); file.IsFile() && file.HasFlag(inode.FlagOpen) {
+		switch s.tree.PendingTruncate(file) {
 		case 0: // a writer has the file open, which resolveClosedFile reports
-		case o.Length + 1: // a retry; the pending length is stored plus one
-			return i, nil
+		case edit.Length + 1: // a retry; the pending length is stored plus one
+			return slot, nil
 		default:
-			path := s.tree.FullPath(i)
-			return 0, &dfs.Error{Kind: dfs.BeingCreated, Path: path, Msg: "Failed to TRUNCATE_FILE " + path +
-				" for " + o.Holder + " on " + o.Machine + " because " + path + " is being truncated."}
+			path := s.tree.FullPath(slot)
+			return 0, &dfs.Error{
+				Kind: dfs.BeingCreated,
+				Path: path,
+				Msg: "Failed to TRUNCATE_FILE " + path + " for " + edit.Holder + " on " + edit.Machine +
+					" because " + path + " is being truncated.",
+			}
 		}
 	}
 
-	if i, err = s.resolveClosedFile("TRUNCATE_FILE", o.File, o.Auth, o.Holder, o.Machine); err != nil {
+	slot, err = s.resolveClosedFile("TRUNCATE_FILE", edit.File, edit.Auth, edit.Holder, edit.Machine)
+	if err != nil {
 		return 0, err
 	}
-	if in := s.tree.InodeAt(i); o.Length > in.Size() {
-		return 0, dfs.Errorf(dfs.IllegalArgument, "Cannot truncate to a larger file size. Current size: %d, truncate size: %d.", in.Size(), o.Length)
+	if file := s.tree.InodeAt(slot); edit.Length > file.Size() {
+		return 0, dfs.Errorf(dfs.IllegalArgument,
+			"Cannot truncate to a larger file size. Current size: %d, truncate size: %d.",
+			file.Size(), edit.Length)
 	}
-	if o.Length < 0 {
-		return 0, dfs.Errorf(dfs.IllegalArgument, "Cannot truncate to a negative file size: %d.", o.Length)
+	if edit.Length < 0 {
+		return 0, dfs.Errorf(dfs.IllegalArgument, "Cannot truncate to a negative file size: %d.", edit.Length)
 	}
 
 	counters := s.tree.Counters()
 	if counters.NextBlock > inode.MaxBlockID || counters.NextGenStamp > inode.MaxGenStamp {
 		return 0, dfs.Errorf(dfs.Other, "block ids or generation stamps are exhausted")
 	}
-	return i, s.tree.VerifyQuotaForFileGrowth(i, s.computeTruncateGrowth(i, o.Length))
+	return slot, s.tree.VerifyQuotaForFileGrowth(slot, s.computeTruncateGrowth(slot, edit.Length))
 }
 
 // computeTruncateGrowth returns by how much a truncate raises the quota usage of one replica of a
@@ -228,16 +253,17 @@ func (s *State) checkTruncate(o *op.Truncate) (uint32, error) {
 func (s *State) computeTruncateGrowth(slot uint32, length int64) (growth int64) {
 	end := int64(0)
 	s.tree.WalkBlocks(slot, func(ref uint32) bool {
-		b, start := s.tree.BlockAt(ref), end
-		end += b.Size()
+		block, start := s.tree.BlockAt(ref), end
+		end += block.Size()
 		if end <= length {
 			return true
 		}
+
 		if start < length {
 			growth = s.tree.InodeAt(slot).BlockSize()
 		}
-		if !s.history.anySnapshotNeedsBlock(slot, b.ID(), start) {
-			growth -= b.Size()
+		if !s.history.anySnapshotNeedsBlock(slot, block.ID(), start) {
+			growth -= block.Size()
 		}
 		return growth > 0
 	})
@@ -247,14 +273,17 @@ func (s *State) computeTruncateGrowth(slot uint32, length int64) (growth int64) 
 // TruncateSplitsSnapshotBlock reports whether truncating the file to the given length would cut
 // through a block that a snapshot still needs.
 func (s *State) TruncateSplitsSnapshotBlock(file dfs.InodeID, length int64) (splits bool) {
-	i, end := s.tree.LookupLiveInode(file), int64(0)
-	if i == 0 || s.history.snap.snapshots.Len() == 0 {
+	slot := s.tree.LookupLiveInode(file)
+	if slot == 0 || s.history.snap.snapshots.Len() == 0 {
 		return false
 	}
-	s.tree.WalkBlocks(i, func(ref uint32) bool {
+
+	end := int64(0)
+	s.tree.WalkBlocks(slot, func(ref uint32) bool {
 		start := end
 		end += s.tree.BlockAt(ref).Size()
-		splits = start < length && length < end && s.history.anySnapshotNeedsBlock(i, s.tree.BlockAt(ref).ID(), start)
+		splits = start < length && length < end &&
+			s.history.anySnapshotNeedsBlock(slot, s.tree.BlockAt(ref).ID(), start)
 		return end < length
 	})
 	return splits
@@ -265,31 +294,37 @@ func (s *State) TruncateSplitsSnapshotBlock(file dfs.InodeID, length int64) (spl
 //
 // A retry finds the last block already shortened and returns its current length, since cutting
 // again would remove too much.
-func (s *State) truncate(o *op.Truncate) (any, error) {
-	i, err := s.checkTruncate(o)
+func (s *State) truncate(edit *op.Truncate) (any, error) {
+	slot, err := s.checkTruncate(edit)
 	if err != nil {
 		return nil, err
 	}
 
-	r := &op.TruncateResult{File: o.File, Done: true}
-	in := s.tree.InodeAt(i)
-	if in.HasFlag(inode.FlagOpen) {
-		r.Done = false // a retry of the pending truncate
-		b := s.tree.BlockAt(s.tree.LastBlockRef(i))
-		r.Last, r.NewLength = b.ToDFSBlock(), b.Size()
-		return r, nil
+	result := &op.TruncateResult{File: edit.File, Done: true}
+	file := s.tree.InodeAt(slot)
+	if file.HasFlag(inode.FlagOpen) {
+		result.Done = false // a retry of the pending truncate
+		last := s.tree.BlockAt(s.tree.LastBlockRef(slot))
+		result.Last, result.NewLength = last.ToDFSBlock(), last.Size()
+		return result, nil
 	}
-	if in.Size() == o.Length {
-		return r, nil
+	if file.Size() == edit.Length {
+		return result, nil
 	}
 
-	e := s.tree.EditInode(i, inode.Update)
-	s.truncateBlocks(e, o, r)
-	e.SetModTime(o.Time)
+	editor := s.tree.EditInode(slot, inode.Update)
+	s.truncateBlocks(editor, edit, result)
+	editor.SetModTime(edit.Time)
+
 	if s.events.isEnabled() {
-		s.events.recordEvent(protocol.Event{Kind: protocol.EventTruncate, Path: s.tree.FullPath(i), Size: o.Length, Time: o.Time})
+		s.events.recordEvent(protocol.Event{
+			Kind: protocol.EventTruncate,
+			Path: s.tree.FullPath(slot),
+			Size: edit.Length,
+			Time: edit.Time,
+		})
 	}
-	return r, nil
+	return result, nil
 }
 
 // truncateBlocks removes the blocks beyond the new length. If that is inside a block, the file
@@ -298,65 +333,72 @@ func (s *State) truncate(o *op.Truncate) (any, error) {
 //	blocks      |---0---|---1---|---2---|---3---|
 //	new length                ^
 //	after       |---0---|-1-|                      2 and 3 removed, 1 under recovery
-func (s *State) truncateBlocks(e inode.Editor, o *op.Truncate, r *op.TruncateResult) {
-	i := e.Slot()
-	s.dropBlocksBeyond(e, o.Length, r)
-	in := s.tree.InodeAt(i)
-	if in.Size() == o.Length {
+func (s *State) truncateBlocks(editor inode.Editor, edit *op.Truncate, result *op.TruncateResult) {
+	slot := editor.Slot()
+	s.dropBlocksBeyond(editor, edit.Length, result)
+	file := s.tree.InodeAt(slot)
+	if file.Size() == edit.Length {
 		return
 	}
 
-	r.Done, r.Last = false, s.tree.BlockAt(s.tree.LastBlockRef(i)).ToDFSBlock()
-	r.NewLength = o.Length - (in.Size() - r.Last.Length)
-	r.GenStamp = s.tree.NewGenStamp()
+	result.Done, result.Last = false, s.tree.BlockAt(s.tree.LastBlockRef(slot)).ToDFSBlock()
+	result.NewLength = edit.Length - (file.Size() - result.Last.Length)
+	result.GenStamp = s.tree.NewGenStamp()
 
-	s.history.copyBlockListForSnapshots(i)
+	s.history.copyBlockListForSnapshots(slot)
 	hasHistoryWindow := s.history.snap.window.startTxID != 0
 	mustStayIntact := hasHistoryWindow ||
-		s.history.blocksNeededBySnapshots(in.ID())[uint64(r.Last.ID)] ||
-		s.history.findFileSharingBlock(in.ID(), uint64(r.Last.ID)) != 0 ||
-		s.groups.isInParityGroup(s.tree.BlockAt(s.tree.LastBlockRef(i)))
+		s.history.blocksNeededBySnapshots(file.ID())[uint64(result.Last.ID)] ||
+		s.history.findFileSharingBlock(file.ID(), uint64(result.Last.ID)) != 0 ||
+		s.groups.isInParityGroup(s.tree.BlockAt(s.tree.LastBlockRef(slot)))
 	if mustStayIntact {
-		s.copyOnTruncate(e, o, r)
+		s.copyOnTruncate(editor, edit, result)
 		return
 	}
 
-	e.OpenForWriting(o.Holder, o.Machine, o.Length+1)
-	e.UpdateBlock(s.tree.LastBlockRef(i), uint64(r.Last.GenStamp), r.NewLength, protocol.BlockUnderRecovery)
-	e.SetPipeline(r.Last.ID, o.Pipeline)
+	editor.OpenForWriting(edit.Holder, edit.Machine, edit.Length+1)
+	editor.UpdateBlock(s.tree.LastBlockRef(slot), uint64(result.Last.GenStamp), result.NewLength,
+		protocol.BlockUnderRecovery)
+	editor.SetPipeline(result.Last.ID, edit.Pipeline)
 }
 
 // dropBlocksBeyond removes the blocks that lie entirely beyond the given file length.
-func (s *State) dropBlocksBeyond(e inode.Editor, length int64, r *op.TruncateResult) {
-	i := e.Slot()
+func (s *State) dropBlocksBeyond(editor inode.Editor, length int64, result *op.TruncateResult) {
+	slot := editor.Slot()
 	keep, end := 0, int64(0)
-	s.tree.WalkBlocks(i, func(b uint32) bool {
+	s.tree.WalkBlocks(slot, func(ref uint32) bool {
 		if end >= length {
 			return false
 		}
-		end += s.tree.BlockAt(b).Size()
+		end += s.tree.BlockAt(ref).Size()
 		keep++
 		return true
 	})
-	if keep < int(s.tree.InodeAt(i).BlockOrChildCount()) {
+
+	if keep < int(s.tree.InodeAt(slot).BlockOrChildCount()) {
 		var deleted op.DeleteResult
-		s.truncateBlockList(e, keep, &deleted)
+		s.truncateBlockList(editor, keep, &deleted)
 		deleted.DedupParityGroups()
-		r.Removed, r.Groups = deleted.Blocks, deleted.Groups
-		e.InlineSingleBlock()
+		result.Removed, result.Groups = deleted.Blocks, deleted.Groups
+		editor.InlineSingleBlock()
 	}
 }
 
 // copyOnTruncate truncates inside a last block that a snapshot or a parity group needs intact. The
 // file gets a new last block, into which DataNodes copy the start of the old one. The old block is
 // kept at least until then, and TruncateSourceBlock finds it after a restart.
-func (s *State) copyOnTruncate(e inode.Editor, o *op.Truncate, r *op.TruncateResult) {
-	s.history.setCopyOnTruncateSource(s.tree.InodeAt(e.Slot()).ID(), uint64(r.Last.ID))
-	s.dropLastBlock(e, new(op.DeleteResult))
-	r.Source = r.Last
-	r.Last = dfs.Block{ID: s.tree.NewContiguousBlockID(), GenStamp: r.GenStamp, Length: r.NewLength}
-	e.OpenForWriting(o.Holder, o.Machine, o.Length+1)
-	e.AppendBlock(r.Last, protocol.BlockUnderRecovery)
+func (s *State) copyOnTruncate(editor inode.Editor, edit *op.Truncate, result *op.TruncateResult) {
+	s.history.setCopyOnTruncateSource(s.tree.InodeAt(editor.Slot()).ID(), uint64(result.Last.ID))
+	s.dropLastBlock(editor, new(op.DeleteResult))
+	result.Source = result.Last
+
+	result.Last = dfs.Block{
+		ID:       s.tree.NewContiguousBlockID(),
+		GenStamp: result.GenStamp,
+		Length:   result.NewLength,
+	}
+	editor.OpenForWriting(edit.Holder, edit.Machine, edit.Length+1)
+	editor.AppendBlock(result.Last, protocol.BlockUnderRecovery)
 }
 
 // TruncateSourceBlock returns the block that a file's pending truncate copies from. A truncate
@@ -378,39 +420,42 @@ func (s *State) FileTruncatedFrom(b op.BlockInfo) (file dfs.InodeID, ok bool) {
 
 // checkCommitBlockSync validates a commitBlockSynchronization and returns the file's inode slot and
 // a reference to the block. Both are 0 if the block recovery has already finished.
-func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, blockRef uint32, err error) {
-	blockRef = s.tree.LookupBlockRef(o.Block.ID)
+func (s *State) checkCommitBlockSync(edit *op.CommitSync) (file, blockRef uint32, err error) {
+	blockRef = s.tree.LookupBlockRef(edit.Block.ID)
 	if blockRef == 0 {
-		if o.Remove {
+		if edit.Remove {
 			return 0, 0, nil // a retry finds the block already removed
 		}
-		return 0, 0, dfs.Errorf(dfs.Other, "Block (=%s) not found", o.Block)
+		return 0, 0, dfs.Errorf(dfs.Other, "Block (=%s) not found", edit.Block)
 	}
 
-	have := s.tree.BlockAt(blockRef)
+	block := s.tree.BlockAt(blockRef)
 	file = s.tree.FileSlotOfBlock(blockRef)
-	in := s.tree.InodeAt(file)
-	if s.lookupLiveOrSnapshotFile(dfs.InodeID(in.ID())) == 0 {
-		return 0, 0, dfs.Errorf(dfs.NotFound, "File not found: inode %d, likely due to delayed block removal", in.ID())
+	fileInode := s.tree.InodeAt(file)
+	if s.lookupLiveOrSnapshotFile(dfs.InodeID(fileInode.ID())) == 0 {
+		return 0, 0, dfs.Errorf(dfs.NotFound,
+			"File not found: inode %d, likely due to delayed block removal", fileInode.ID())
 	}
 
 	// The primary DataNode retries until it gets a response, so this is not an error.
-	hasFinished := !in.HasFlag(inode.FlagOpen) || have.State() == protocol.BlockCompleted ||
+	hasFinished := !fileInode.HasFlag(inode.FlagOpen) || block.State() == protocol.BlockCompleted ||
 		s.tree.LastBlockRef(file) != blockRef
 	if hasFinished {
 		return 0, 0, nil
 	}
 
-	if o.Recovery != 0 {
-		if err := s.checkRecoveryIsCurrent(in, have, o.Recovery); err != nil {
+	if edit.Recovery != 0 {
+		if err := s.checkRecoveryIsCurrent(fileInode, block, edit.Recovery); err != nil {
 			return 0, 0, err
 		}
 	}
-	if !o.Remove {
-		genStamp := uint64(o.GenStamp)
-		isValidGenStamp := have.GenStamp() <= genStamp && genStamp < s.tree.Counters().NextGenStamp
-		if !isValidGenStamp || !s.tree.IsValidBlockLength(in, o.Length) {
-			return 0, 0, dfs.Errorf(dfs.Other, "recovery of %s returned an invalid generation stamp %d or length %d", have.ToDFSBlock(), o.GenStamp, o.Length)
+	if !edit.Remove {
+		genStamp := uint64(edit.GenStamp)
+		isValidGenStamp := block.GenStamp() <= genStamp && genStamp < s.tree.Counters().NextGenStamp
+		if !isValidGenStamp || !s.tree.IsValidBlockLength(fileInode, edit.Length) {
+			return 0, 0, dfs.Errorf(dfs.Other,
+				"recovery of %s returned an invalid generation stamp %d or length %d",
+				block.ToDFSBlock(), edit.GenStamp, edit.Length)
 		}
 	}
 	return file, blockRef, nil
@@ -420,60 +465,61 @@ func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, blockRef uint32, e
 // if no DataNode has any of its data.
 //
 // The recovery ends a truncate or an expired lease. In both cases the block is committed. With
-// o.Close it is also completed; otherwise the file stays open for its lease holder.
-func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
-	file, b, err := s.checkCommitBlockSync(o)
+// edit.Close it is also completed; otherwise the file stays open for its lease holder.
+func (s *State) commitBlockSynchronization(edit *op.CommitSync) (any, error) {
+	file, blockRef, err := s.checkCommitBlockSync(edit)
 	if err != nil {
 		return nil, err
 	}
-	r := &op.BlockChange{Block: o.Block}
-	if b == 0 {
-		return r, nil // the recovery has already finished
+
+	result := &op.BlockChange{Block: edit.Block}
+	if blockRef == 0 {
+		return result, nil // the recovery has already finished
 	}
 
-	r.File, r.Changed = dfs.InodeID(s.tree.InodeAt(file).ID()), true
+	result.File, result.Changed = dfs.InodeID(s.tree.InodeAt(file).ID()), true
 	// The record needs the block's generation stamp from before the recovery, so it comes first.
-	if o.Unproven || s.wasOpenAtUpgradeRollback(s.tree.BlockAt(b)) {
-		s.recordUnprovenBlock(s.tree.InodeAt(file), s.tree.BlockAt(b), o)
+	if edit.Unproven || s.wasOpenAtUpgradeRollback(s.tree.BlockAt(blockRef)) {
+		s.recordUnprovenBlock(s.tree.InodeAt(file), s.tree.BlockAt(blockRef), edit)
 	}
 
-	e := s.tree.EditInode(file, inode.WriterUpdate)
-	e.SetRecoveryID(0)
+	editor := s.tree.EditInode(file, inode.WriterUpdate)
+	editor.SetRecoveryID(0)
 	if s.FeatureLevel() >= feature.ClosedLengths {
-		s.forgetLostBytes(file, b, o)
+		s.forgetLostBytes(file, blockRef, edit)
 	}
-	if o.Remove {
-		s.removeEmptyLastBlock(e)
+	if edit.Remove {
+		s.removeEmptyLastBlock(editor)
 	} else {
-		e.UpdateBlock(b, uint64(o.GenStamp), o.Length, protocol.BlockCommitted)
-		r.Block = s.tree.BlockAt(b).ToDFSBlock()
+		editor.UpdateBlock(blockRef, uint64(edit.GenStamp), edit.Length, protocol.BlockCommitted)
+		result.Block = s.tree.BlockAt(blockRef).ToDFSBlock()
 	}
 
-	time := o.Time
+	modTime := edit.Time
 	if truncate := s.tree.PendingTruncate(s.tree.InodeAt(file)); truncate != 0 {
 		if truncate&inode.KeepModTimeBit != 0 { // a rollback has started this truncate
-			time = s.tree.InodeAt(file).ModTime()
+			modTime = s.tree.InodeAt(file).ModTime()
 		}
-		e.ClearPendingTruncate()
+		editor.ClearPendingTruncate()
 	}
-	if o.Close {
-		s.completeBlocksAndClose(e, time)
+	if edit.Close {
+		s.completeBlocksAndClose(editor, modTime)
 	}
 
-	s.finishCopyOnTruncate(s.tree.InodeAt(file).ID(), r)
-	s.trimDeletedFileAfterClose(file, r)
-	return r, nil
+	s.finishCopyOnTruncate(s.tree.InodeAt(file).ID(), result)
+	s.trimDeletedFileAfterClose(file, result)
+	return result, nil
 }
 
-// forgetLostBytes removes the flushed bytes that the recovery o has not found from everything else
+// forgetLostBytes removes the flushed bytes that a recovery has not found from everything else
 // that refers to the block: snapshots, and the copy that a rollback is waiting for.
-func (s *State) forgetLostBytes(file, blockRef uint32, o *op.CommitSync) {
-	length := o.Length
-	if o.Remove {
+func (s *State) forgetLostBytes(file, blockRef uint32, edit *op.CommitSync) {
+	length := edit.Length
+	if edit.Remove {
 		length = 0
 	}
-	b := *s.tree.BlockAt(blockRef)
-	if length >= b.Size() {
+	block := *s.tree.BlockAt(blockRef)
+	if length >= block.Size() {
 		return
 	}
 
@@ -481,16 +527,17 @@ func (s *State) forgetLostBytes(file, blockRef uint32, o *op.CommitSync) {
 	if owner != 0 {
 		file = s.tree.SlotByID(owner)
 	}
-	s.shortenBlockInSnapshots(file, b.ID(), length)
+	s.shortenBlockInSnapshots(file, block.ID(), length)
 
-	if source, _ := s.history.snap.truncateSources.Get(owner); source != b.ID() {
+	// If a pending truncate copies from this block, the copy cannot be longer than its source.
+	if source, _ := s.history.snap.truncateSources.Get(owner); source != block.ID() {
 		return
 	}
 	copyRef := s.tree.LastBlockRef(file)
 	pending := *s.tree.BlockAt(copyRef)
 	s.shortenBlockInSnapshots(file, pending.ID(), length)
-	e := s.tree.EditInode(file, inode.Unversioned)
-	e.UpdateBlock(copyRef, pending.GenStamp(), min(length, pending.Size()), pending.State())
+	editor := s.tree.EditInode(file, inode.Unversioned)
+	editor.UpdateBlock(copyRef, pending.GenStamp(), min(length, pending.Size()), pending.State())
 	if length == 0 {
 		s.history.setCopyOnTruncateSource(owner, 0)
 	}

@@ -68,8 +68,12 @@ const (
 // NewBuilder returns a Builder whose tree has only a root.
 func NewBuilder() *Builder {
 	s := New(Options{})
-	return &Builder{s: s, lastID: uint64(dfs.RootInodeID),
-		quotas: map[uint64]Quotas{}, lostBlocks: map[uint64][]dfs.Block{}}
+	return &Builder{
+		s:          s,
+		lastID:     uint64(dfs.RootInodeID),
+		quotas:     map[uint64]Quotas{},
+		lostBlocks: map[uint64][]dfs.Block{},
+	}
 }
 
 // State returns the namespace under construction, for queries.
@@ -85,29 +89,33 @@ func (b *Builder) ReserveIDs(lastInode uint64, lastBlock dfs.BlockID, lastStamp 
 		return fmt.Errorf("inode id %d, block id %d or generation stamp %d is too high",
 			lastInode, uint64(lastBlock), lastStamp)
 	}
+
 	b.s.tree.ReserveInodeIDs(lastInode + 1)
 	b.s.tree.AdvanceIDCounters(lastBlock+1, lastStamp+1)
 	return nil
 }
 
-// PutECPolicy adds an erasure coding policy or changes its state. If it returns an error, the policy
-// is not supported and the Builder is unchanged.
-func (b *Builder) PutECPolicy(r op.ECPolicyRecord) (err error) {
-	row, _ := b.s.tree.ECPolicies().ByID(r.ID)
+// PutECPolicy adds an erasure coding policy or changes its state. If it returns an error, the
+// policy is not supported and the Builder is unchanged.
+func (b *Builder) PutECPolicy(record op.ECPolicyRecord) (err error) {
+	row, _ := b.s.tree.ECPolicies().ByID(record.ID)
 	if row.Policy == nil {
-		if row.Policy, err = buildECPolicy(&r); err != nil {
+		if row.Policy, err = buildECPolicy(&record); err != nil {
 			return err
 		}
-		if r.ID < dfs.FirstUserECPolicy || r.ID > maxECPolicyID ||
+		if record.ID < dfs.FirstUserECPolicy || record.ID > maxECPolicyID ||
 			b.s.tree.ECPolicies().ByName([]byte(row.Policy.Name)) != nil {
-			return fmt.Errorf("a user-defined policy can't have this name with id %d", r.ID)
+			return fmt.Errorf("a user-defined policy can't have this name with id %d", record.ID)
 		}
 	}
-	if r.State < dfs.ECDisabled || r.State > dfs.ECRemoved ||
-		r.State == dfs.ECRemoved && r.ID < dfs.FirstUserECPolicy {
-		return fmt.Errorf("policy %d can't have state %d", r.ID, r.State)
+
+	isKnownState := dfs.ECDisabled <= record.State && record.State <= dfs.ECRemoved
+	removesSystemPolicy := record.State == dfs.ECRemoved && record.ID < dfs.FirstUserECPolicy
+	if !isKnownState || removesSystemPolicy {
+		return fmt.Errorf("policy %d can't have state %d", record.ID, record.State)
 	}
-	row.State = r.State
+
+	row.State = record.State
 	b.s.tree.PutECPolicy(row)
 	return nil
 }
@@ -115,65 +123,71 @@ func (b *Builder) PutECPolicy(r op.ECPolicyRecord) (err error) {
 // SetClusterSetting stores a cluster-wide setting; an empty value removes it.
 func (b *Builder) SetClusterSetting(key, value string) { b.s.tree.SetClusterSetting(key, value) }
 
-// AddInode adds an inode that is in no directory yet, or sets the root's attributes. If w is not
-// nil, the file is open and its last block is under construction. All arguments are copied.
-func (b *Builder) AddInode(id uint64, name string, a *Attrs, blocks []dfs.Block, w *Writer) error {
-	if a.Type == dfs.TypeDirectory && a.Quotas != NoQuotas {
-		b.quotas[id] = a.Quotas
+// AddInode adds an inode that is in no directory yet, or sets the root's attributes. If writer is
+// not nil, the file is open and its last block is under construction. All arguments are copied.
+func (b *Builder) AddInode(id uint64, name string, attrs *Attrs, blocks []dfs.Block, writer *Writer) error {
+	if attrs.Type == dfs.TypeDirectory && attrs.Quotas != NoQuotas {
+		b.quotas[id] = attrs.Quotas
 	}
-	if id == uint64(dfs.RootInodeID) && a.Type == dfs.TypeDirectory {
+	if id == uint64(dfs.RootInodeID) && attrs.Type == dfs.TypeDirectory {
 		root := b.s.tree.EditInode(inode.RootSlot, inode.Unversioned)
-		root.SetMetadata(a.Metadata)
-		b.putACLAndXAttrs(root, a)
+		root.SetMetadata(attrs.Metadata)
+		b.putACLAndXAttrs(root, attrs)
 		return nil
 	}
-	e, err := b.addUnplacedInode(id, name, a, w)
+
+	editor, err := b.addUnplacedInode(id, name, attrs, writer)
 	if err != nil {
 		return err
 	}
-	e.LoadName(name)
+	editor.LoadName(name)
+
 	for i, block := range blocks {
-		if err := b.admitNewBlock(e.Slot(), block); err != nil {
+		if err := b.admitNewBlock(editor.Slot(), block); err != nil {
 			return err
 		}
 		switch {
-		case w != nil && i == len(blocks)-1:
-			e.AppendBlock(block, protocol.BlockUnderConstruction)
+		case writer != nil && i == len(blocks)-1:
+			editor.AppendBlock(block, protocol.BlockUnderConstruction)
 		case len(blocks) == 1:
-			e.LoadOnlyBlock(block)
+			editor.LoadOnlyBlock(block)
 		default:
-			e.AppendBlock(block, protocol.BlockCompleted)
+			editor.AppendBlock(block, protocol.BlockCompleted)
 		}
 	}
 	return nil
 }
 
-func (b *Builder) addUnplacedInode(id uint64, name string, a *Attrs, w *Writer) (e inode.Editor, err error) {
-	t := &b.s.tree
+func (b *Builder) addUnplacedInode(
+	id uint64, name string, attrs *Attrs, writer *Writer,
+) (editor inode.Editor, err error) {
+	tree := &b.s.tree
 	if err := checkStorableName(name); err != nil {
-		return e, err
+		return editor, err
 	}
 	switch {
-	case id == 0 || id > MaxBuiltInodeID || t.SlotByID(id) != 0:
-		return e, fmt.Errorf("inode id %d is out of range or used twice", id)
-	case !t.HasRoomForInodes(1) || !t.HasRoomForString(a.Owner) || !t.HasRoomForString(a.Group):
-		return e, errors.New("there are too many inodes, users or groups")
+	case id == 0 || id > MaxBuiltInodeID || tree.SlotByID(id) != 0:
+		return editor, fmt.Errorf("inode id %d is out of range or used twice", id)
+	case !tree.HasRoomForInodes(1), !tree.HasRoomForString(attrs.Owner), !tree.HasRoomForString(attrs.Group):
+		return editor, errors.New("there are too many inodes, users or groups")
 	}
-	if r := inode.Redundancy(a.Layout); r&inode.Striped != 0 {
-		if t.ECPolicies().PolicyForRedundancy(r) == nil {
-			return e, fmt.Errorf("there is no erasure coding policy %d", uint8(r))
+
+	if redundancy := inode.Redundancy(attrs.Layout); redundancy&inode.Striped != 0 {
+		if tree.ECPolicies().PolicyForRedundancy(redundancy) == nil {
+			return editor, fmt.Errorf("there is no erasure coding policy %d", uint8(redundancy))
 		}
-		t.MarkECPolicyUsed(uint8(r))
+		tree.MarkECPolicyUsed(uint8(redundancy))
 	}
+
 	b.lastID = max(b.lastID, id)
-	e = t.AddUnplacedInode(id, a.Type, &a.Metadata)
-	if len(a.ACL) > 0 || len(a.XAttrs) > 0 {
-		b.putACLAndXAttrs(e, a)
+	editor = tree.AddUnplacedInode(id, attrs.Type, &attrs.Metadata)
+	if len(attrs.ACL) > 0 || len(attrs.XAttrs) > 0 {
+		b.putACLAndXAttrs(editor, attrs)
 	}
-	if w != nil {
-		e.OpenForWriting(w.Holder, w.Machine, 0)
+	if writer != nil {
+		editor.OpenForWriting(writer.Holder, writer.Machine, 0)
 	}
-	return e, nil
+	return editor, nil
 }
 
 func checkStorableName(name string) error {
@@ -183,10 +197,10 @@ func checkStorableName(name string) error {
 	return nil
 }
 
-func (b *Builder) putACLAndXAttrs(e inode.Editor, a *Attrs) {
-	e.PutACL(a.ACL)
-	e.PutXAttrs(b.adoptXAttrs(a.XAttrs))
-	if in := b.s.tree.InodeAt(e.Slot()); b.s.tree.IsEncryptionZone(in) {
+func (b *Builder) putACLAndXAttrs(editor inode.Editor, attrs *Attrs) {
+	editor.PutACL(attrs.ACL)
+	editor.PutXAttrs(b.adoptXAttrs(attrs.XAttrs))
+	if in := b.s.tree.InodeAt(editor.Slot()); b.s.tree.IsEncryptionZone(in) {
 		b.s.tree.RegisterEncryptionZone(in.ID())
 	}
 }
@@ -213,26 +227,29 @@ func (b *Builder) admitBlock(block dfs.Block) error {
 
 // admitNewBlock is like admitBlock, and also checks that the block can be added to a file.
 func (b *Builder) admitNewBlock(file uint32, block dfs.Block) error {
-	t := &b.s.tree
+	tree := &b.s.tree
 	first, last := block.ID.SequenceNumber(), block.ID.SequenceNumber()
 	if block.ID.IsStriped() {
 		last += dfs.MaxBlocksInGroup - 1
 	}
-	if first == 0 || block.ID.Index() != 0 || block.ID.IsStriped() != t.InodeAt(file).IsStriped() {
+	if first == 0 || block.ID.Index() != 0 || block.ID.IsStriped() != tree.InodeAt(file).IsStriped() {
 		return fmt.Errorf("block %s does not have the layout of its file", block)
 	}
+
+	// Blocks and block groups take their sequence numbers from one range.
 	var other uint32
-	if len(t.ECPolicies()) > 0 {
-		other = t.LookupBlockRef((first | dfs.StripedBit).Group())
+	if len(tree.ECPolicies()) > 0 {
+		other = tree.LookupBlockRef((first | dfs.StripedBit).Group())
 	}
 	for id := first; id <= last && other == 0; id++ {
-		other = t.BlockRefByInternalID(uint64(id))
+		other = tree.BlockRefByInternalID(uint64(id))
 	}
 	if other != 0 {
 		return fmt.Errorf("the id of block %s collides with that of block %s of inode %d",
-			block, t.BlockAt(other).ToDFSBlock(), t.InodeAt(t.FileSlotOfBlock(other)).ID())
+			block, tree.BlockAt(other).ToDFSBlock(), tree.InodeAt(tree.FileSlotOfBlock(other)).ID())
 	}
-	if !t.HasRoomForBlock() {
+
+	if !tree.HasRoomForBlock() {
 		return errors.New("there are too many blocks")
 	}
 	return b.admitBlock(block)
@@ -288,13 +305,20 @@ func (b *Builder) ForEachChild(dir uint64, fn func(child uint64)) {
 
 // Attrs returns an inode's attributes. The caller must not modify the elements of its lists.
 func (b *Builder) Attrs(id uint64) Attrs {
-	t, in := &b.s.tree, b.inodeByID(id)
+	tree, in := &b.s.tree, b.inodeByID(id)
 	quotas, pending := b.quotas[id]
 	if !pending {
 		q := b.s.history.currentQuotas(id)
 		quotas = Quotas{q.ns, q.ds, q.types}
 	}
-	return Attrs{t.InodeMetadata(in), in.Type(), t.ACL(id), t.XAttrs(id), quotas}
+
+	return Attrs{
+		Metadata: tree.InodeMetadata(in),
+		Type:     in.Type(),
+		ACL:      tree.ACL(id),
+		XAttrs:   tree.XAttrs(id),
+		Quotas:   quotas,
+	}
 }
 
 // Path returns an inode's path, which lies in a snapshot if the inode is deleted. It returns "" if
@@ -303,12 +327,13 @@ func (b *Builder) Path(id uint64) string {
 	if path, live := b.s.Path(dfs.InodeID(id)); live || b.Type(id) == 0 {
 		return path
 	}
-	h := &b.s.history
-	m, ok := h.snap.snapshots.Get(h.newestSnapshotContainingInode(id, 0, math.MaxUint64))
+
+	history := &b.s.history
+	snapshot, ok := history.snap.snapshots.Get(history.newestSnapshotContainingInode(id, 0, math.MaxUint64))
 	if !ok {
 		return ""
 	}
-	path, _ := h.pathInSnapshot(snapshotInodeID(m.idPrefix, id), math.MaxInt)
+	path, _ := history.pathInSnapshot(snapshotInodeID(snapshot.idPrefix, id), math.MaxInt)
 	return path
 }
 
@@ -329,38 +354,54 @@ type Version struct {
 }
 
 // AddVersion adds an earlier state of an inode, oldest first, after the snapshots.
-func (b *Builder) AddVersion(id uint64, v *Version) error {
-	r := op.VersionRecord{
-		Inode: id, Until: v.Until, Since: v.Since, Parent: v.Parent, Name: v.Name,
-		Mode: uint16(v.Mode), Policy: v.Policy, Owner: v.Owner, Group: v.Group,
-		ModTime: v.ModTime, AccessTime: v.AccessTime, ACL: v.ACL, XAttrs: b.adoptXAttrs(v.XAttrs),
-		Replication: uint16(v.Layout), BlockSize: int64(v.Layout >> 16),
+func (b *Builder) AddVersion(id uint64, version *Version) error {
+	record := op.VersionRecord{
+		Inode:       id,
+		Until:       version.Until,
+		Since:       version.Since,
+		Parent:      version.Parent,
+		Name:        version.Name,
+		Mode:        uint16(version.Mode),
+		Policy:      version.Policy,
+		Owner:       version.Owner,
+		Group:       version.Group,
+		ModTime:     version.ModTime,
+		AccessTime:  version.AccessTime,
+		ACL:         version.ACL,
+		XAttrs:      b.adoptXAttrs(version.XAttrs),
+		Replication: uint16(version.Layout),
+		BlockSize:   int64(version.Layout >> 16),
 	}
+
 	if b.Type(id) == dfs.TypeDirectory {
-		r.Children = uint32(v.Size)
-		if err := b.s.history.loadInodeVersion(&r); err != nil {
+		record.Children = uint32(version.Size)
+		if err := b.s.history.loadInodeVersion(&record); err != nil {
 			return err
 		}
-		q := v.Quotas
-		return b.AddSnapshotRecord(&VersionQuotaRecord{id, v.Until, q.Names, q.Space, q.Types})
+		quotas := version.Quotas
+		quotaRecord := &VersionQuotaRecord{id, version.Until, quotas.Names, quotas.Space, quotas.Types}
+		return b.AddSnapshotRecord(quotaRecord)
 	}
-	r.Length = v.Size
-	left := v.Size
-	for _, block := range v.Blocks {
-		if left <= 0 {
+
+	record.Length = version.Size
+	remaining := version.Size
+	for _, block := range version.Blocks {
+		if remaining <= 0 {
 			break
 		}
-		left -= block.Length
-		r.Blocks = append(r.Blocks, uint64(block.ID.SequenceNumber()))
+		remaining -= block.Length
+		record.Blocks = append(record.Blocks, uint64(block.ID.SequenceNumber()))
 		b.lostBlocks[id] = append(b.lostBlocks[id], block)
 	}
-	return b.s.history.loadInodeVersion(&r)
+	return b.s.history.loadInodeVersion(&record)
 }
 
 // FinishSnapshots retains the deleted inodes and blocks that snapshots contain, and frees the rest.
 // It returns the number of freed inodes.
 func (b *Builder) FinishSnapshots() (freed int, err error) {
 	s := b.s
+
+	// An inode in no directory is deleted. A snapshot contains it if it has versions.
 	var retained, garbage []uint32
 	for slot := range s.tree.AllInodeSlots() {
 		if slot == inode.RootSlot || s.tree.InodeAt(slot).Parent() != 0 {
@@ -373,6 +414,7 @@ func (b *Builder) FinishSnapshots() (freed int, err error) {
 			garbage = append(garbage, slot)
 		}
 	}
+
 	for _, slot := range retained {
 		b.retainDeletedInode(slot)
 	}
@@ -381,6 +423,7 @@ func (b *Builder) FinishSnapshots() (freed int, err error) {
 			return 0, fmt.Errorf("inode %d: %w", id, err)
 		}
 	}
+
 	typeLimits := map[uint64]dfs.TypeSpace{}
 	for id, q := range b.quotas {
 		s.tree.EditInode(s.tree.SlotByID(id), inode.Unversioned).SetQuota(q.Names, q.Space)
@@ -389,6 +432,7 @@ func (b *Builder) FinishSnapshots() (freed int, err error) {
 		}
 	}
 	b.quotas, b.lostBlocks = nil, nil
+
 	before := s.tree.NumInodes()
 	for _, slot := range retained {
 		s.trimInodeKeptForSnapshots(slot, new(op.DeleteResult))
@@ -409,38 +453,42 @@ func (b *Builder) FinishSnapshots() (freed int, err error) {
 // retainDeletedInode keeps an inode that is in no directory, with the storage policy that it
 // inherited in its newest snapshot.
 func (b *Builder) retainDeletedInode(slot uint32) {
-	h, in := &b.s.history, b.s.tree.InodeAt(slot)
-	versions, _ := h.snap.versions.Get(in.ID())
-	newest, _ := h.snap.snapshots.Get(versions[len(versions)-1].until)
-	m := b.s.tree.InodeMetadata(in)
-	m.Policy = cmp.Or(m.Policy, h.storagePolicyInSnapshot(snapshotInodeID(newest.idPrefix, in.ID())))
-	b.s.tree.EditInode(slot, inode.Unversioned).SetMetadata(m)
-	h.chargeRetainedInodeToQuota(slot)
+	history, in := &b.s.history, b.s.tree.InodeAt(slot)
+	versions, _ := history.snap.versions.Get(in.ID())
+	newest, _ := history.snap.snapshots.Get(versions[len(versions)-1].until)
+
+	metadata := b.s.tree.InodeMetadata(in)
+	inherited := history.storagePolicyInSnapshot(snapshotInodeID(newest.idPrefix, in.ID()))
+	metadata.Policy = cmp.Or(metadata.Policy, inherited)
+	b.s.tree.EditInode(slot, inode.Unversioned).SetMetadata(metadata)
+	history.chargeRetainedInodeToQuota(slot)
 }
 
 // retainLostBlocks adds to a file's shadow file the blocks of its versions that no file has.
 func (b *Builder) retainLostBlocks(id uint64) error {
-	t, h := &b.s.tree, &b.s.history
-	file, shadow := t.SlotByID(id), uint32(0)
+	tree, history := &b.s.tree, &b.s.history
+	file, shadow := tree.SlotByID(id), uint32(0)
 	longest := map[dfs.BlockID]int64{} // versions may disagree on a block's length
 	for _, block := range b.lostBlocks[id] {
 		longest[block.ID] = max(longest[block.ID], block.Length)
 	}
+
 	for _, block := range b.lostBlocks[id] {
-		if ref := t.LookupBlockRef(block.ID); ref != 0 {
-			owner := t.InodeAt(t.FileSlotOfBlock(ref)).ID()
-			h.recordFilesSharingBlocks(cmp.Or(h.snap.shadowOwner[owner], owner), id)
+		if ref := tree.LookupBlockRef(block.ID); ref != 0 {
+			owner := tree.InodeAt(tree.FileSlotOfBlock(ref)).ID()
+			history.recordFilesSharingBlocks(cmp.Or(history.snap.shadowOwner[owner], owner), id)
 			continue
 		}
+
 		block.Length = longest[block.ID]
 		if err := b.admitNewBlock(file, block); err != nil {
 			return err
 		}
 		if shadow == 0 {
-			shadow = h.createInodeForTruncatedBlocks(file)
-			h.chargeTruncatedBlocksToQuota(id, shadow)
+			shadow = history.createInodeForTruncatedBlocks(file)
+			history.chargeTruncatedBlocksToQuota(id, shadow)
 		}
-		t.EditInode(shadow, inode.Unversioned).AppendBlock(block, protocol.BlockCompleted)
+		tree.EditInode(shadow, inode.Unversioned).AppendBlock(block, protocol.BlockCompleted)
 	}
 	return nil
 }
@@ -458,11 +506,12 @@ func (b *Builder) finishDeletes() {
 func (b *Builder) Finish(txid dfs.TxID) (*State, error) {
 	s := b.s
 	s.history.txID = txid
-	c := s.tree.Counters()
+	counters := s.tree.Counters()
 	s.epochs = newEpochHistoryFromList([]Epoch{
-		{FirstBlock: 1, EndBlock: c.NextBlock, EndStamp: c.NextGenStamp},
-		{Number: 1, Began: txid + 1, FirstBlock: c.NextBlock, FirstStamp: c.NextGenStamp},
+		{FirstBlock: 1, EndBlock: counters.NextBlock, EndStamp: counters.NextGenStamp},
+		{Number: 1, Began: txid + 1, FirstBlock: counters.NextBlock, FirstStamp: counters.NextGenStamp},
 	})
+
 	if !s.history.snap.isInUse() {
 		return s, nil
 	}

@@ -14,50 +14,54 @@ import (
 // This file holds the methods of Builder that change a loaded tree. They take the IDs of live
 // inodes, and times between 0 and inode.MaxTime.
 
-// Create creates a directory, or a file that is open if w is not nil.
-func (b *Builder) Create(dir uint64, name string, id uint64, a *Attrs, w *Writer) error {
+// Create creates a directory, or a file that is open if writer is not nil.
+func (b *Builder) Create(dir uint64, name string, id uint64, attrs *Attrs, writer *Writer) error {
 	if b.Type(dir) != dfs.TypeDirectory || b.Child(dir, name) != 0 {
 		return errors.New("it already exists, or its parent is not a directory")
 	}
-	e, err := b.addUnplacedInode(id, name, a, w)
+
+	editor, err := b.addUnplacedInode(id, name, attrs, writer)
 	if err != nil {
 		return err
 	}
-	t := &b.s.tree
-	t.AttachInode(e.Slot(), t.SlotByID(dir), name)
-	t.AdvanceModTime(t.SlotByID(dir), a.ModTime)
+
+	tree := &b.s.tree
+	tree.AttachInode(editor.Slot(), tree.SlotByID(dir), name)
+	tree.AdvanceModTime(tree.SlotByID(dir), attrs.ModTime)
 	return nil
 }
 
 // SetAttrs replaces an inode's attributes. Its type and erasure coding policy must not change.
-func (b *Builder) SetAttrs(id uint64, a *Attrs) {
+func (b *Builder) SetAttrs(id uint64, attrs *Attrs) {
 	old := b.Attrs(id)
-	e := b.s.tree.EditInode(b.s.tree.SlotByID(id), inode.Update)
-	e.SetMetadata(a.Metadata)
-	b.putACLAndXAttrs(e, a)
-	if old.Type != dfs.TypeDirectory || a.Quotas == old.Quotas {
+	editor := b.s.tree.EditInode(b.s.tree.SlotByID(id), inode.Update)
+	editor.SetMetadata(attrs.Metadata)
+	b.putACLAndXAttrs(editor, attrs)
+	if old.Type != dfs.TypeDirectory || attrs.Quotas == old.Quotas {
 		return
 	}
+
 	b.s.history.saveQuotasBeforeChange(id)
-	e.SetQuota(a.Quotas.Names, a.Quotas.Space)
-	if a.Quotas.Types != old.Quotas.Types {
-		e.SetStorageTypeQuotas(a.Quotas.Types)
+	editor.SetQuota(attrs.Quotas.Names, attrs.Quotas.Space)
+	if attrs.Quotas.Types != old.Quotas.Types {
+		editor.SetStorageTypeQuotas(attrs.Quotas.Types)
 	}
 }
 
 // LastSnapshot returns the number of the most recently created snapshot, or 0.
 func (b *Builder) LastSnapshot() uint64 { return b.s.history.snap.lastNumber }
 
-// AdvanceModTimeRetroactively sets an inode's modification time, unless it is already later. The new
-// time also applies to the snapshots after the given one.
+// AdvanceModTimeRetroactively sets an inode's modification time, unless it is already later. The
+// new time also applies to the snapshots after the given one.
 func (b *Builder) AdvanceModTimeRetroactively(id uint64, time int64, afterSnapshot uint64) {
 	if time <= b.inodeByID(id).ModTime() {
 		return
 	}
+
 	b.s.tree.AdvanceModTime(b.s.tree.SlotByID(id), time)
 	versions, _ := b.s.history.snap.versions.Get(id)
-	for k := versionIndexForSnapshot(versions, afterSnapshot+1); k < len(versions); k++ {
-		b.s.history.modifyInodeVersion(id, k, func(v *inodeVersion) { v.modTime = time })
+	for i := versionIndexForSnapshot(versions, afterSnapshot+1); i < len(versions); i++ {
+		b.s.history.modifyInodeVersion(id, i, func(v *inodeVersion) { v.modTime = time })
 	}
 }
 
@@ -67,25 +71,27 @@ func (b *Builder) Delete(id uint64, time int64) error {
 	if parent == 0 {
 		return errors.New("the root can't be deleted")
 	}
-	o := op.Delete{Head: op.Head{Time: time}, Parent: dfs.InodeID(parent), Name: name, Recursive: true}
-	_, err := b.s.deleteInode(&o)
+
+	edit := op.Delete{Head: op.Head{Time: time}, Parent: dfs.InodeID(parent), Name: name, Recursive: true}
+	_, err := b.s.deleteInode(&edit)
 	b.finishDeletes()
 	return err
 }
 
 // Move moves an inode into a directory, replacing a file or empty directory of that name.
 func (b *Builder) Move(id, dir uint64, name string, time int64) error {
-	t := &b.s.tree
-	o := op.Rename{Head: op.Head{Time: time}, DstName: name, Overwrite: true}
-	plan := renamePlan{src: t.SlotByID(id), dir: t.SlotByID(dir)}
-	plan.dst = t.LookupChild(plan.dir, name)
+	tree := &b.s.tree
+	edit := op.Rename{Head: op.Head{Time: time}, DstName: name, Overwrite: true}
+	plan := renamePlan{src: tree.SlotByID(id), dir: tree.SlotByID(dir)}
+	plan.dst = tree.LookupChild(plan.dir, name)
+
 	switch {
 	case plan.src == plan.dst:
 		return nil
-	case b.Type(dir) != dfs.TypeDirectory || t.IsAncestorOrSelf(plan.src, plan.dir):
+	case b.Type(dir) != dfs.TypeDirectory || tree.IsAncestorOrSelf(plan.src, plan.dir):
 		return errors.New("the destination's parent is a file, or lies below the source")
 	case plan.dst != 0:
-		if err := b.s.checkRenameOverwrite(plan, o.Overwrite && !o.Legacy); err != nil {
+		if err := b.s.checkRenameOverwrite(plan, edit.Overwrite && !edit.Legacy); err != nil {
 			return err
 		}
 		if err := b.s.history.checkNoSnapshotsBelow(plan.dst); err != nil {
@@ -95,7 +101,8 @@ func (b *Builder) Move(id, dir uint64, name string, time int64) error {
 	if err := checkStorableName(name); err != nil {
 		return err
 	}
-	b.s.executeRename(&o, plan)
+
+	b.s.executeRename(&edit, plan)
 	b.finishDeletes()
 	return nil
 }
@@ -127,17 +134,19 @@ func (b *Builder) Concat(target uint64, sources []uint64, time int64) error {
 		}
 		slots = append(slots, slot)
 	}
+
 	b.s.concatFiles(slots[0], slots[1:], time)
 	return nil
 }
 
 // Append reopens a file, and also its last block unless that is full or newBlock is set.
-func (b *Builder) Append(id uint64, w Writer, newBlock bool) (*op.AppendResult, error) {
+func (b *Builder) Append(id uint64, writer Writer, newBlock bool) (*op.AppendResult, error) {
 	slot, err := b.resolveFile(id, false)
 	if err != nil {
 		return nil, err
 	}
-	return b.s.reopenFile(slot, &op.Append{Holder: w.Holder, Machine: w.Machine, NewBlock: newBlock}), nil
+	edit := &op.Append{Holder: writer.Holder, Machine: writer.Machine, NewBlock: newBlock}
+	return b.s.reopenFile(slot, edit), nil
 }
 
 // ReassignLease transfers an open file to another lease holder.
@@ -152,21 +161,23 @@ func (b *Builder) AddBlock(id uint64, previous, next dfs.Block) error {
 	if err != nil {
 		return err
 	}
-	e, last := b.s.tree.EditInode(slot, inode.WriterUpdate), b.s.tree.LastBlockRef(slot)
+
+	editor, last := b.s.tree.EditInode(slot, inode.WriterUpdate), b.s.tree.LastBlockRef(slot)
 	if previous != (dfs.Block{}) {
-		if err := b.updateBlock(e, last, previous); err != nil {
+		if err := b.updateBlock(editor, last, previous); err != nil {
 			return err
 		}
 	}
 	if err := b.admitNewBlock(slot, next); err != nil {
 		return err
 	}
-	e.CompleteBlock(last)
-	e.AppendBlock(next, protocol.BlockUnderConstruction)
+
+	editor.CompleteBlock(last)
+	editor.AppendBlock(next, protocol.BlockUnderConstruction)
 	return nil
 }
 
-func (b *Builder) updateBlock(e inode.Editor, ref uint32, block dfs.Block) error {
+func (b *Builder) updateBlock(editor inode.Editor, ref uint32, block dfs.Block) error {
 	if ref == 0 || b.s.tree.BlockAt(ref).PublicID() != block.ID {
 		return fmt.Errorf("the file does not have block %s at that position", block)
 	}
@@ -174,10 +185,11 @@ func (b *Builder) updateBlock(e inode.Editor, ref uint32, block dfs.Block) error
 	if old.ToDFSBlock() == block {
 		return nil
 	}
+
 	if err := b.admitBlock(block); err != nil {
 		return err
 	}
-	e.UpdateBlock(ref, uint64(block.GenStamp), block.Length, old.State())
+	editor.UpdateBlock(ref, uint64(block.GenStamp), block.Length, old.State())
 	return nil
 }
 
@@ -187,16 +199,19 @@ func (b *Builder) SetBlocks(id uint64, blocks []dfs.Block) error {
 	if err != nil {
 		return err
 	}
-	t := &b.s.tree
-	e := t.EditInode(slot, inode.WriterUpdate)
-	switch have := int(t.InodeAt(slot).BlockOrChildCount()); {
+
+	tree := &b.s.tree
+	editor := tree.EditInode(slot, inode.WriterUpdate)
+	switch have := int(tree.InodeAt(slot).BlockOrChildCount()); {
 	case have > len(blocks)+1:
 		return fmt.Errorf("the file has %d blocks and not %d", have, len(blocks))
 	case have > len(blocks):
-		b.s.removeEmptyLastBlock(e)
+		b.s.removeEmptyLastBlock(editor)
 	}
-	t.WalkBlocks(slot, func(ref uint32) bool {
-		err = b.updateBlock(e, ref, blocks[0])
+
+	// Update the blocks that the file has, and add the rest.
+	tree.WalkBlocks(slot, func(ref uint32) bool {
+		err = b.updateBlock(editor, ref, blocks[0])
 		blocks = blocks[1:]
 		return err == nil
 	})
@@ -206,8 +221,8 @@ func (b *Builder) SetBlocks(id uint64, blocks []dfs.Block) error {
 	return err
 }
 
-// Close closes a file. As after a restart of HDFS, a snapshot that was taken while the file was open
-// shows its final length and modification time, unless it captures open files.
+// Close closes a file. As after a restart of HDFS, a snapshot that was taken while the file was
+// open shows its final length and modification time, unless it captures open files.
 func (b *Builder) Close(id uint64, time int64) error {
 	slot, err := b.resolveFile(id, true)
 	if err != nil {
@@ -218,67 +233,75 @@ func (b *Builder) Close(id uint64, time int64) error {
 	return nil
 }
 
-// Truncate shortens a file. If the new length lies inside a block, the file stays open for w until
-// Close, and last is that block or the new one to which its first bytes are copied.
-func (b *Builder) Truncate(id uint64, length int64, last dfs.Block, w Writer, time int64) error {
+// Truncate shortens a file. If the new length lies inside a block, the file stays open for writer
+// until Close, and last is that block or the new one to which its first bytes are copied.
+func (b *Builder) Truncate(id uint64, length int64, last dfs.Block, writer Writer, time int64) error {
 	slot, err := b.resolveFile(id, false)
 	if err != nil {
 		return err
 	}
-	s, t := b.s, &b.s.tree
-	if length < 0 || length > b.Size(id) || t.InodeAt(slot).IsStriped() {
+
+	s, tree := b.s, &b.s.tree
+	if length < 0 || length > b.Size(id) || tree.InodeAt(slot).IsStriped() {
 		return fmt.Errorf("the file of %d bytes can't be truncated to %d", b.Size(id), length)
 	}
-	e := t.EditInode(slot, inode.Update)
-	e.SetModTime(time)
-	s.dropBlocksBeyond(e, length, new(op.TruncateResult))
+
+	editor := tree.EditInode(slot, inode.Update)
+	editor.SetModTime(time)
+	s.dropBlocksBeyond(editor, length, new(op.TruncateResult))
 	if b.Size(id) == length {
 		return nil
 	}
-	old := t.BlockAt(t.LastBlockRef(slot)).ToDFSBlock()
+
+	old := tree.BlockAt(tree.LastBlockRef(slot)).ToDFSBlock()
 	last.Length = old.Length - (b.Size(id) - length)
 	s.history.copyBlockListForSnapshots(slot)
 	if last.ID == old.ID {
-		e.OpenForWriting(w.Holder, w.Machine, length+1)
-		e.UpdateBlock(t.LastBlockRef(slot), uint64(old.GenStamp), last.Length, protocol.BlockUnderRecovery)
+		editor.OpenForWriting(writer.Holder, writer.Machine, length+1)
+		editor.UpdateBlock(tree.LastBlockRef(slot), uint64(old.GenStamp), last.Length,
+			protocol.BlockUnderRecovery)
 		return b.admitBlock(last)
 	}
+
+	// The truncate copies the start of the old block to a new one.
 	if err := b.admitNewBlock(slot, last); err != nil {
 		return err
 	}
 	s.history.setCopyOnTruncateSource(id, uint64(old.ID))
-	s.dropLastBlock(e, new(op.DeleteResult))
-	e.OpenForWriting(w.Holder, w.Machine, length+1)
-	e.AppendBlock(last, protocol.BlockUnderRecovery)
+	s.dropLastBlock(editor, new(op.DeleteResult))
+	editor.OpenForWriting(writer.Holder, writer.Machine, length+1)
+	editor.AppendBlock(last, protocol.BlockUnderRecovery)
 	return nil
 }
 
-// ApplySnapshotOp applies an operation on a directory's snapshots. As in HDFS, the root of a created
-// or renamed snapshot gets the op's time, unless that is 0. An error changes nothing.
-func (b *Builder) ApplySnapshotOp(o *op.DirSnapshot) (result any, err error) {
-	h, id := &b.s.history, uint64(o.Dir)
-	if result, err = b.s.applySnapshotOp(o); err != nil {
+// ApplySnapshotOp applies an operation on a directory's snapshots. As in HDFS, the root of a
+// created or renamed snapshot gets the op's time, unless that is 0. An error changes nothing.
+func (b *Builder) ApplySnapshotOp(edit *op.DirSnapshot) (result any, err error) {
+	history, id := &b.s.history, uint64(edit.Dir)
+	if result, err = b.s.applySnapshotOp(edit); err != nil {
 		return nil, err
 	}
 	b.finishDeletes()
-	var m snapshotEntry
-	switch o.Action {
+
+	var snapshot snapshotEntry
+	switch edit.Action {
 	case op.SnapshotCreate:
-		m = *h.snapshotByName(id, o.Name)
-		m.nextInodeID = b.lastID + 1
-		h.putSnapshot(&m)
-		h.saveInodeVersion(b.s.tree.SlotByID(id))
+		snapshot = *history.snapshotByName(id, edit.Name)
+		snapshot.nextInodeID = b.lastID + 1
+		history.putSnapshot(&snapshot)
+		history.saveInodeVersion(b.s.tree.SlotByID(id))
 	case op.SnapshotRename:
-		if o.NewName == o.Name {
+		if edit.NewName == edit.Name {
 			return result, nil
 		}
-		m = *h.snapshotByName(id, o.NewName)
+		snapshot = *history.snapshotByName(id, edit.NewName)
 	default:
 		return result, nil
 	}
-	versions, _ := h.snap.versions.Get(id)
-	if k := versionIndexForSnapshot(versions, m.number); k < len(versions) && o.Time != 0 {
-		h.modifyInodeVersion(id, k, func(v *inodeVersion) { v.modTime = o.Time })
+
+	versions, _ := history.snap.versions.Get(id)
+	if i := versionIndexForSnapshot(versions, snapshot.number); i < len(versions) && edit.Time != 0 {
+		history.modifyInodeVersion(id, i, func(v *inodeVersion) { v.modTime = edit.Time })
 	}
 	return result, nil
 }
@@ -294,26 +317,30 @@ func (b *Builder) RememberCall(head op.Head, kind op.Kind, result any) {
 
 // Erase removes a live or deleted file from the tree and from all snapshots. No time changes.
 func (b *Builder) Erase(id uint64) {
-	s, h := b.s, &b.s.history
+	s, history := b.s, &b.s.history
 	slot := s.tree.SlotByID(id)
 	if s.tree.InodeAt(slot).IsDeletedButRetained() {
 		s.tree.StopRetainingForSnapshot(slot)
 	} else {
 		s.tree.DetachInode(slot)
 	}
-	versions, _ := h.snap.versions.Get(id)
+
+	// Subtract the file from the child count of each version of a directory that contained it.
+	versions, _ := history.snap.versions.Get(id)
 	var previous uint64
-	for _, v := range versions {
-		parentVersions, _ := h.snap.versions.Get(v.parent)
-		for k, p := range parentVersions {
-			m, _ := h.snap.snapshots.Get(p.until)
-			if max(previous, v.since) < p.until && p.until <= v.until && id < m.nextInodeID {
-				h.modifyInodeVersion(v.parent, k, func(p *inodeVersion) { p.count-- })
+	for _, version := range versions {
+		parentVersions, _ := history.snap.versions.Get(version.parent)
+		for i, parent := range parentVersions {
+			snapshot, _ := history.snap.snapshots.Get(parent.until)
+			overlaps := max(previous, version.since) < parent.until && parent.until <= version.until
+			if overlaps && id < snapshot.nextInodeID {
+				history.modifyInodeVersion(version.parent, i, func(dir *inodeVersion) { dir.count-- })
 			}
 		}
-		previous = v.until
+		previous = version.until
 	}
-	h.setInodeVersions(id, nil)
+
+	history.setInodeVersions(id, nil)
 	s.freeFileBlocksAndLease(slot, new(op.DeleteResult))
 	s.freeInode(slot)
 }

@@ -14,101 +14,128 @@ func OpenConcatTargetError(path string) error {
 
 // checkConcat validates a concat and returns the inode slots of the target and source files. The
 // restrictions and error messages match HDFS.
-func (s *State) checkConcat(o *op.Concat) (target uint32, sources []uint32, err error) {
-	if target, err = s.resolveIfStillAuthorized(o.Target, o.Auth); err != nil {
+func (s *State) checkConcat(edit *op.Concat) (target uint32, sources []uint32, err error) {
+	if target, err = s.resolveIfStillAuthorized(edit.Target, edit.Auth); err != nil {
 		return 0, nil, err
 	}
-	t := s.tree.InodeAt(target)
-	path := s.tree.FullPath(target)
-	if !t.IsFile() {
-		return 0, nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path is not a file: " + path}
+
+	targetFile := s.tree.InodeAt(target)
+	targetPath := s.tree.FullPath(target)
+	if !targetFile.IsFile() {
+		return 0, nil, &dfs.Error{
+			Kind: dfs.NotFound,
+			Path: targetPath,
+			Msg:  "Path is not a file: " + targetPath,
+		}
 	}
-	if t.HasFlag(inode.FlagOpen) {
-		return 0, nil, OpenConcatTargetError(path)
+	if targetFile.HasFlag(inode.FlagOpen) {
+		return 0, nil, OpenConcatTargetError(targetPath)
 	}
+
 	seen := map[uint32]bool{}
-	g := inode.QuotaDelta{}
-	for _, id := range o.Sources {
-		i := s.tree.LookupLiveInode(id)
-		if i == 0 {
+	growth := inode.QuotaDelta{}
+	for _, id := range edit.Sources {
+		slot := s.tree.LookupLiveInode(id)
+		if slot == 0 {
 			return 0, nil, errConflict
 		}
-		in := s.tree.InodeAt(i)
-		src := s.tree.FullPath(i)
+
+		source := s.tree.InodeAt(slot)
+		sourcePath := s.tree.FullPath(slot)
 		switch {
-		case !in.IsFile():
-			return 0, nil, &dfs.Error{Kind: dfs.NotFound, Path: src, Msg: "Path is not a file: " + src}
-		case in.Parent() != t.Parent():
-			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "Source file %s is not in the same directory with the target %s", src, path)
-		case s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(in.ID()) &&
-			(s.history.snap.window.pointCount == 0 || s.history.isInDirSnapshot(i)):
-			return 0, nil, snapshotError("Concat: the source file %s is in snapshot", src)
-		case i == target:
-			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "concat: the src file %s is the same with the target file %s", src, path)
-		case in.HasFlag(inode.FlagOpen) || in.BlockOrChildCount() == 0:
-			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "concat: source file %s is invalid or empty or underConstruction", src)
-		case in.BlockSize() > t.BlockSize():
-			return 0, nil, dfs.Errorf(
-				dfs.IllegalArgument,
-				"concat: source file %s has preferred block size %d which is greater than the target file's preferred block size %d",
-				src,
-				in.BlockSize(),
-				t.BlockSize(),
-			)
-		case s.tree.ECPolicies().PolicyForRedundancy(in.Redundancy()) != s.tree.ECPolicies().PolicyForRedundancy(t.Redundancy()):
-			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "Source file %s and target file %s have different erasure coding policy", src, path)
-		case seen[i]:
-			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "concat: at least two of the source files are the same")
+		case !source.IsFile():
+			return 0, nil, &dfs.Error{
+				Kind: dfs.NotFound,
+				Path: sourcePath,
+				Msg:  "Path is not a file: " + sourcePath,
+			}
+		case source.Parent() != targetFile.Parent():
+			return 0, nil, dfs.Errorf(dfs.IllegalArgument,
+				"Source file %s is not in the same directory with the target %s", sourcePath, targetPath)
+		case s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(source.ID()) &&
+			(s.history.snap.window.pointCount == 0 || s.history.isInDirSnapshot(slot)):
+			return 0, nil, snapshotError("Concat: the source file %s is in snapshot", sourcePath)
+		case slot == target:
+			return 0, nil, dfs.Errorf(dfs.IllegalArgument,
+				"concat: the src file %s is the same with the target file %s", sourcePath, targetPath)
+		case source.HasFlag(inode.FlagOpen) || source.BlockOrChildCount() == 0:
+			return 0, nil, dfs.Errorf(dfs.IllegalArgument,
+				"concat: source file %s is invalid or empty or underConstruction", sourcePath)
+		case source.BlockSize() > targetFile.BlockSize():
+			return 0, nil, dfs.Errorf(dfs.IllegalArgument,
+				"concat: source file %s has preferred block size %d "+
+					"which is greater than the target file's preferred block size %d",
+				sourcePath, source.BlockSize(), targetFile.BlockSize())
+		case s.tree.ECPolicies().PolicyForRedundancy(source.Redundancy()) !=
+			s.tree.ECPolicies().PolicyForRedundancy(targetFile.Redundancy()):
+			return 0, nil, dfs.Errorf(dfs.IllegalArgument,
+				"Source file %s and target file %s have different erasure coding policy",
+				sourcePath, targetPath)
+		case seen[slot]:
+			return 0, nil, dfs.Errorf(dfs.IllegalArgument,
+				"concat: at least two of the source files are the same")
 		}
-		seen[i] = true
-		sources = append(sources, i)
-		g.DS += in.Size() * (int64(t.Replication()) - int64(in.Replication()))
+
+		seen[slot] = true
+		sources = append(sources, slot)
+
+		// The source's bytes will count with the target's replication and storage policy.
+		growth.DS += source.Size() * (int64(targetFile.Replication()) - int64(source.Replication()))
 		if s.tree.HasStorageTypeQuotas() {
-			inode.AddFileStorageTypeUsage(&g.Types, s.tree.InheritedStoragePolicy(target), s.tree.FileBytesPerReplica(i), t.Redundancy())
-			inode.AddFileStorageTypeUsage(&g.Types, s.tree.InheritedStoragePolicy(i), -s.tree.FileBytesPerReplica(i), in.Redundancy())
+			inode.AddFileStorageTypeUsage(&growth.Types, s.tree.InheritedStoragePolicy(target),
+				s.tree.FileBytesPerReplica(slot), targetFile.Redundancy())
+			inode.AddFileStorageTypeUsage(&growth.Types, s.tree.InheritedStoragePolicy(slot),
+				-s.tree.FileBytesPerReplica(slot), source.Redundancy())
 		}
 	}
+
 	if len(sources) == 0 {
 		return 0, nil, dfs.Errorf(dfs.RuntimeIllegal, "No sources given")
 	}
-	return target, sources, s.tree.VerifyQuota(t.Parent(), g, 0)
+	return target, sources, s.tree.VerifyQuota(targetFile.Parent(), growth, 0)
 }
 
 // concat links the sources' blocks to the end of the target's block list. It copies no data.
-func (s *State) concat(o *op.Concat) (any, error) {
-	target, sources, err := s.checkConcat(o)
+func (s *State) concat(edit *op.Concat) (any, error) {
+	target, sources, err := s.checkConcat(edit)
 	if err != nil {
 		return nil, err
 	}
-	s.concatFiles(target, sources, o.Time)
-	return &op.BlockChange{File: o.Target, Changed: true}, nil
+	s.concatFiles(target, sources, edit.Time)
+	return &op.BlockChange{File: edit.Target, Changed: true}, nil
 }
 
 func (s *State) concatFiles(target uint32, sources []uint32, timeMillis int64) {
 	parent := s.tree.InodeAt(target).Parent()
-	e := s.tree.EditInode(target, inode.Update)
+	editor := s.tree.EditInode(target, inode.Update)
 	path := s.events.pathForEvent(target)
 	s.events.recordEvent(protocol.Event{Kind: protocol.EventAppend, Path: path})
-	for _, i := range sources {
-		s.events.recordUnlinkEvent(i, timeMillis)
-		retain := s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(s.tree.InodeAt(i).ID())
-		s.tree.DetachInode(i)
+
+	for _, source := range sources {
+		s.events.recordUnlinkEvent(source, timeMillis)
+		retain := s.history.snap.snapshots.Len() > 0 &&
+			s.history.isNeededForSnapshotOrRollback(s.tree.InodeAt(source).ID())
+		s.tree.DetachInode(source)
 		if retain {
-			s.history.copyBlockListForSnapshots(i)
-			s.history.sealLastBlockIfItBecomesShort(i, target)
+			s.history.copyBlockListForSnapshots(source)
+			s.history.sealLastBlockIfItBecomesShort(source, target)
 		}
-		s.unproven.moveUnprovenBlocks(dfs.InodeID(s.tree.InodeAt(i).ID()), dfs.InodeID(s.tree.InodeAt(target).ID()), s.tree.InodeAt(target).Size())
+
+		sourceID := dfs.InodeID(s.tree.InodeAt(source).ID())
+		targetID := dfs.InodeID(s.tree.InodeAt(target).ID())
+		s.unproven.moveUnprovenBlocks(sourceID, targetID, s.tree.InodeAt(target).Size())
+
 		// Detach the blocks first, so that they are not freed with the source.
-		e.LinkBlocks(s.tree.EditInode(i, inode.Unversioned).UnlinkAllBlocks()...)
+		editor.LinkBlocks(s.tree.EditInode(source, inode.Unversioned).UnlinkAllBlocks()...)
 		if retain {
-			s.history.retainConcatSourceForSnapshots(i, target)
+			s.history.retainConcatSourceForSnapshots(source, target)
 		} else {
-			s.freeInode(i)
+			s.freeInode(source)
 		}
 	}
-	e.SetModTime(timeMillis)
+
+	editor.SetModTime(timeMillis)
 	s.tree.AdvanceModTime(parent, timeMillis)
-	s.events.recordEvent(
-		protocol.Event{Kind: protocol.EventClose, Path: path, Size: -1, Time: timeMillis},
-	) // as in HDFS, a concat's close event has no file size
+	// As in HDFS, a concat's close event has no file size.
+	s.events.recordEvent(protocol.Event{Kind: protocol.EventClose, Path: path, Size: -1, Time: timeMillis})
 }

@@ -32,59 +32,68 @@ func (s *State) StartContentSummary(id dfs.InodeID) (*SummaryComputation, bool) 
 	if id.InSnapshot() {
 		return s.startSnapshotSummary(id)
 	}
-	i := s.tree.LookupLiveInode(id)
-	if i == 0 {
+	slot := s.tree.LookupLiveInode(id)
+	if slot == 0 {
 		return nil, false
 	}
-	c := &SummaryComputation{Sum: dfs.ContentSummary{NSQuota: -1, DSQuota: -1, TypeQuota: inode.NoTypeLimits}}
-	if q, ok := s.storageTypeQuota(id); ok {
-		c.Sum.TypeQuota = q.Limit
-		c.Sum.TypeUsed = q.Used
-		c.hasTypeQuota = true
+
+	summary := &SummaryComputation{
+		Sum: dfs.ContentSummary{NSQuota: -1, DSQuota: -1, TypeQuota: inode.NoTypeLimits},
 	}
-	if q, ok := s.Quota(id); ok {
-		c.Sum.NSQuota, c.Sum.DSQuota = q.NSLimit, q.DSLimit
+	if quota, ok := s.storageTypeQuota(id); ok {
+		summary.Sum.TypeQuota = quota.Limit
+		summary.Sum.TypeUsed = quota.Used
+		summary.hasTypeQuota = true
+	}
+	if quota, ok := s.Quota(id); ok {
+		summary.Sum.NSQuota, summary.Sum.DSQuota = quota.NSLimit, quota.DSLimit
 	}
 	// HDFS always reports a namespace quota for the root, so use its default.
-	if i == inode.RootSlot && c.Sum.NSQuota < 0 {
-		c.Sum.NSQuota = math.MaxInt64
+	if slot == inode.RootSlot && summary.Sum.NSQuota < 0 {
+		summary.Sum.NSQuota = math.MaxInt64
 	}
-	c.root, c.snapshots = id, s.history.allDirSnapshots()
-	c.addInode(s, i, s.tree.InheritedStoragePolicy(i))
-	return c, true
+
+	summary.root, summary.snapshots = id, s.history.allDirSnapshots()
+	summary.addInode(s, slot, s.tree.InheritedStoragePolicy(slot))
+	return summary, true
 }
 
 // addInode adds an inode to the content summary and queues its children for counting. policy is the
 // storage policy that the inode inherits.
 func (c *SummaryComputation) addInode(s *State, slot uint32, policy uint8) {
-	in := s.tree.InodeAt(slot)
-	if own := in.StoragePolicy(); own != dfs.PolicyUnspecified {
+	node := s.tree.InodeAt(slot)
+	if own := node.StoragePolicy(); own != dfs.PolicyUnspecified {
 		policy = own
 	}
-	if in.IsDir() {
+	if node.IsDir() {
 		c.Sum.Directories++
-		c.stack = append(c.stack, pendingDir{id: dfs.InodeID(in.ID()), policy: policy})
+		c.stack = append(c.stack, pendingDir{id: dfs.InodeID(node.ID()), policy: policy})
 		return
 	}
+
 	c.Sum.Files++
-	c.Sum.Length += in.Size()
-	bytes := in.Size()
-	if in.IsStriped() {
+	c.Sum.Length += node.Size()
+	bytes := node.Size()
+	if node.IsStriped() {
 		bytes = s.tree.FileBytesPerReplica(slot)
 	}
-	inode.AddFileStorageTypeUsage(&c.Sum.TypeSpace, policy, bytes, in.Redundancy())
-	stored, r := bytes, in.Redundancy()
-	if in.HasFlag(inode.FlagOpen) {
-		stored = s.tree.FileBytesPerReplica(slot) // a block under construction counts at full size, as for quotas
+	inode.AddFileStorageTypeUsage(&c.Sum.TypeSpace, policy, bytes, node.Redundancy())
+
+	// The space that the file consumes can exceed what its length and redundancy imply.
+	stored, redundancy := bytes, node.Redundancy()
+	if node.HasFlag(inode.FlagOpen) {
+		// A block under construction counts at full size, as for quotas.
+		stored = s.tree.FileBytesPerReplica(slot)
 	}
 	if len(c.snapshots) > 0 {
 		stored += s.history.truncatedBytesKeptBySnapshots(slot, c.snapshots)
-		r = max(r, s.history.highestRedundancyInSnapshots(slot, c.snapshots))
+		redundancy = max(redundancy, s.history.highestRedundancyInSnapshots(slot, c.snapshots))
 	}
-	c.Sum.Space += stored * int64(inode.ReplicationFactor(r))
-	if stored != bytes || r != in.Redundancy() {
-		inode.AddFileStorageTypeUsage(&c.surplus, policy, stored, r)
-		inode.AddFileStorageTypeUsage(&c.surplus, policy, -bytes, in.Redundancy())
+
+	c.Sum.Space += stored * int64(inode.ReplicationFactor(redundancy))
+	if stored != bytes || redundancy != node.Redundancy() {
+		inode.AddFileStorageTypeUsage(&c.surplus, policy, stored, redundancy)
+		inode.AddFileStorageTypeUsage(&c.surplus, policy, -bytes, node.Redundancy())
 	}
 }
 
@@ -95,34 +104,42 @@ func (c *SummaryComputation) CountMoreInodes(s *State, limit int) bool {
 	if !c.hasTypeQuota {
 		c.Sum.TypeUsed = c.Sum.TypeSpace
 		if c.Sum.NSQuota >= 0 || c.Sum.DSQuota >= 0 { // HDFS then reports what quotas are charged
-			for k, bytes := range c.surplus {
-				c.Sum.TypeUsed[k] += bytes
+			for i, bytes := range c.surplus {
+				c.Sum.TypeUsed[i] += bytes
 			}
 		}
 	}
 	return done
 }
 
-func (c *SummaryComputation) enterDir(s *State, d *pendingDir, dir snapshotInode) (visit, former bool, err error) {
-	if c.CheckDir != nil && d.reason == notRemoved {
+func (c *SummaryComputation) enterDir(
+	s *State, pending *pendingDir, dir snapshotInode,
+) (visit, former bool, err error) {
+	if c.CheckDir != nil && pending.reason == notRemoved {
 		err = c.CheckDir(new(s.describeInode(dir)))
 	}
 	return true, len(c.snapshots) > 0 && s.tree.InodeAt(dir.slot).HasFlag(inode.FlagSnapshot), err
 }
 
-func (c *SummaryComputation) visitChildren(s *State, d *pendingDir, dir snapshotInode, children *childRange) error {
+func (c *SummaryComputation) visitChildren(
+	s *State, pending *pendingDir, dir snapshotInode, children *childRange,
+) error {
 	if dir.snapshot == nil {
 		for _, slot := range children.live {
-			c.addInode(s, slot, d.policy)
+			c.addInode(s, slot, pending.policy)
 		}
 	} else {
 		for _, child := range s.history.childrenInSnapshot(dir, children) {
-			c.addSnapshotInode(s, s.history.inodeAtSnapshot(child.id, dir.snapshot), d.reason, d.policy)
+			ino := s.history.inodeAtSnapshot(child.id, dir.snapshot)
+			c.addSnapshotInode(s, ino, pending.reason, pending.policy)
 		}
 	}
-	if dir.snapshot == nil || d.reason == removedByDelete {
-		for _, l := range children.former {
-			s.history.forEachRemoval(l, dir, c.snapshots, func(x snapshotInode) { c.addSnapshotInode(s, x, removedByDelete, d.policy) })
+
+	if dir.snapshot == nil || pending.reason == removedByDelete {
+		for _, link := range children.former {
+			s.history.forEachRemoval(link, dir, c.snapshots, func(removed snapshotInode) {
+				c.addSnapshotInode(s, removed, removedByDelete, pending.policy)
+			})
 		}
 	}
 	return nil
@@ -150,63 +167,71 @@ const (
 
 // startSnapshotSummary starts the content summary of an inode in a snapshot.
 func (s *State) startSnapshotSummary(id dfs.InodeID) (*SummaryComputation, bool) {
-	c := &SummaryComputation{Sum: dfs.ContentSummary{NSQuota: -1, DSQuota: -1, TypeQuota: inode.NoTypeLimits}}
-	x, ok := s.history.lookupSnapshotInodeByID(id)
+	summary := &SummaryComputation{
+		Sum: dfs.ContentSummary{NSQuota: -1, DSQuota: -1, TypeQuota: inode.NoTypeLimits},
+	}
+
+	ino, ok := s.history.lookupSnapshotInodeByID(id)
 	if ok {
 		// Like HDFS, report the live directory's quotas, except for the snapshot's root.
-		l := s.history.currentQuotas(x.id)
-		if x.snapshot != nil && x.id == x.snapshot.root {
-			l = s.history.quotasAtSnapshot(x.id, x.snapshot)
+		limits := s.history.currentQuotas(ino.id)
+		if ino.snapshot != nil && ino.id == ino.snapshot.root {
+			limits = s.history.quotasAtSnapshot(ino.id, ino.snapshot)
 		}
-		if x.slot == inode.RootSlot && l.ns < 0 {
-			l.ns = math.MaxInt64
+		if ino.slot == inode.RootSlot && limits.ns < 0 {
+			limits.ns = math.MaxInt64
 		}
-		c.Sum.NSQuota, c.Sum.DSQuota, c.Sum.TypeQuota = l.ns, l.ds, l.types
-		c.addSnapshotInode(s, x, notRemoved, s.history.storagePolicyInSnapshot(id))
+		summary.Sum.NSQuota, summary.Sum.DSQuota, summary.Sum.TypeQuota = limits.ns, limits.ds, limits.types
+		summary.addSnapshotInode(s, ino, notRemoved, s.history.storagePolicyInSnapshot(id))
 	}
-	return c, ok
+	return summary, ok
 }
 
 // addSnapshotInode adds an inode, as it was in a snapshot, to the content summary.
-func (c *SummaryComputation) addSnapshotInode(s *State, ino snapshotInode, reason removalReason, policy uint8) {
-	var n Inode
-	s.fillSnapshotInode(&n, ino)
-	if n.Policy != dfs.PolicyUnspecified {
-		policy = n.Policy
+func (c *SummaryComputation) addSnapshotInode(
+	s *State, ino snapshotInode, reason removalReason, policy uint8,
+) {
+	var attrs Inode
+	s.fillSnapshotInode(&attrs, ino)
+	if attrs.Policy != dfs.PolicyUnspecified {
+		policy = attrs.Policy
 	}
 	if reason == removedByDelete && !s.history.wasDeletedWithoutRename(ino, c.snapshots) {
 		reason = removedByRename
 	}
-	use := dfs.SnapshotUsage{Files: 1, Length: n.Length}
-	bytes := n.Length
-	r := n.Replication
+
+	usage := dfs.SnapshotUsage{Files: 1, Length: attrs.Length}
+	bytes := attrs.Length
+	redundancy := attrs.Replication
 	switch {
-	case n.IsDir():
-		use = dfs.SnapshotUsage{Directories: 1}
-		c.stack = append(c.stack, pendingDir{id: n.ID, policy: policy, reason: reason})
+	case attrs.IsDir():
+		usage = dfs.SnapshotUsage{Directories: 1}
+		c.stack = append(c.stack, pendingDir{id: attrs.ID, policy: policy, reason: reason})
 	case reason == removedByDelete:
-		use.Length, bytes = bytesSharedWithSnapshot(s, ino)
-		use.Space = s.history.truncatedBytesKeptBySnapshots(ino.slot, c.snapshots) * int64(n.Replication)
-	case n.EC != nil:
+		usage.Length, bytes = bytesSharedWithSnapshot(s, ino)
+		truncated := s.history.truncatedBytesKeptBySnapshots(ino.slot, c.snapshots)
+		usage.Space = truncated * int64(attrs.Replication)
+	case attrs.EC != nil:
 		bytes = 0
 		for _, b := range s.appendSnapshotBlocks(nil, ino, 0, math.MaxInt64) {
-			bytes += n.EC.SpaceConsumed(b.Length)
+			bytes += attrs.EC.SpaceConsumed(b.Length)
 		}
 	}
-	use.Space += bytes * int64(n.Replication)
-	if n.EC != nil {
-		r = inode.Striped
+	usage.Space += bytes * int64(attrs.Replication)
+	if attrs.EC != nil {
+		redundancy = inode.Striped
 	}
-	c.Sum.Files += use.Files
-	c.Sum.Directories += use.Directories
-	c.Sum.Length += use.Length
-	c.Sum.Space += use.Space
-	inode.AddFileStorageTypeUsage(&c.Sum.TypeSpace, policy, bytes, r)
+
+	c.Sum.Files += usage.Files
+	c.Sum.Directories += usage.Directories
+	c.Sum.Length += usage.Length
+	c.Sum.Space += usage.Space
+	inode.AddFileStorageTypeUsage(&c.Sum.TypeSpace, policy, bytes, redundancy)
 	if reason != notRemoved {
-		c.Sum.Snapshot.Files += use.Files
-		c.Sum.Snapshot.Directories += use.Directories
-		c.Sum.Snapshot.Length += use.Length
-		c.Sum.Snapshot.Space += use.Space
+		c.Sum.Snapshot.Files += usage.Files
+		c.Sum.Snapshot.Directories += usage.Directories
+		c.Sum.Snapshot.Length += usage.Length
+		c.Sum.Snapshot.Space += usage.Space
 	}
 }
 

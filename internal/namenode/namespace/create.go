@@ -24,54 +24,56 @@ type createPlan struct {
 //
 //	parent/a/b/c           when resolved              now
 //	parent                 authorized                 exists
-//	parent/a               missing                    exists        <- d.dir
-//	parent/a/b             missing                    missing       <- d.names[0]
+//	parent/a               missing                    exists        <- plan.dir
+//	parent/a/b             missing                    missing       <- plan.names[0]
 //	parent/a/b/c           missing                    missing
 //
 // permHash is a hash of the permissions that the caller checked, or 0 if it needs no check. With 0,
 // the op continues below parent/a. Otherwise the result is dfs.Conflict and the caller retries,
 // because it has not checked the permissions of parent/a.
 //
-// If all components exist, d.last is the last one's inode. permHash must then cover that inode too,
-// and it must be the one that the caller saw (existing).
-func (s *State) resolveMissingComponents(parent dfs.InodeID, names []string, permHash uint64, existing dfs.InodeID) (d createPlan, err error) {
-	d.dir = s.tree.LookupLiveInode(parent)
-	if d.dir == 0 {
-		return d, errConflict
+// If all components exist, plan.last is the last one's inode. permHash must then cover that inode
+// too, and that inode must be the one that the caller saw (existing).
+func (s *State) resolveMissingComponents(
+	parent dfs.InodeID, names []string, permHash uint64, existing dfs.InodeID,
+) (plan createPlan, err error) {
+	plan.dir = s.tree.LookupLiveInode(parent)
+	if plan.dir == 0 {
+		return plan, errConflict
 	}
-	if !s.tree.InodeAt(d.dir).IsDir() {
-		return d, parentNotDirectoryError(s.tree.FullPath(d.dir))
+	if !s.tree.InodeAt(plan.dir).IsDir() {
+		return plan, parentNotDirectoryError(s.tree.FullPath(plan.dir))
 	}
 
-	authorized := d.dir // the deepest inode whose permissions the caller checked
-	for d.names = names; len(d.names) > 0; d.names = d.names[1:] {
-		i := s.tree.LookupChild(d.dir, d.names[0])
-		if i == 0 {
+	authorized := plan.dir // the deepest inode whose permissions the caller checked
+	for plan.names = names; len(plan.names) > 0; plan.names = plan.names[1:] {
+		child := s.tree.LookupChild(plan.dir, plan.names[0])
+		if child == 0 {
 			break
 		}
-		if len(d.names) == 1 {
-			d.last, d.names = i, nil
-			authorized = i
+		if len(plan.names) == 1 {
+			plan.last, plan.names = child, nil
+			authorized = child
 			break
 		}
 		if permHash != 0 {
-			return d, errConflict
+			return plan, errConflict
 		}
-		if !s.tree.InodeAt(i).IsDir() {
-			return d, parentNotDirectoryError(s.tree.FullPath(i))
+		if !s.tree.InodeAt(child).IsDir() {
+			return plan, parentNotDirectoryError(s.tree.FullPath(child))
 		}
-		d.dir = i
+		plan.dir = child
 	}
 
 	if permHash != 0 {
-		if d.last != 0 && dfs.InodeID(s.tree.InodeAt(d.last).ID()) != existing {
-			return d, errConflict
+		if plan.last != 0 && dfs.InodeID(s.tree.InodeAt(plan.last).ID()) != existing {
+			return plan, errConflict
 		}
 		if s.tree.PathPermissionHash(authorized) != permHash {
-			return d, errConflict
+			return plan, errConflict
 		}
 	}
-	return d, s.validateNewInodeNames(d.dir, d.names)
+	return plan, s.validateNewInodeNames(plan.dir, plan.names)
 }
 
 func parentNotDirectoryError(path string) error {
@@ -89,7 +91,8 @@ func (s *State) validateNewInodeNames(dir uint32, names []string) error {
 		hasValidLength := name != "" && len(name) <= inode.MaxName
 		hasValidChars := !strings.ContainsAny(name, "/\x00") && utf8.ValidString(name)
 		if !hasValidLength || !hasValidChars || name == "." || name == ".." {
-			return dfs.Errorf(dfs.InvalidPath, "Invalid path name %s", s.tree.FullPathOfDescendant(dir, names[:i+1]...))
+			return dfs.Errorf(dfs.InvalidPath, "Invalid path name %s",
+				s.tree.FullPathOfDescendant(dir, names[:i+1]...))
 		}
 		if err := checkReservedName(i == 0 && dir == inode.RootSlot, name); err != nil {
 			return err
@@ -104,8 +107,9 @@ func checkReservedName(inRoot bool, name string) error {
 		return nil
 	}
 	if inRoot && name == ".reserved" {
-		return dfs.Errorf(dfs.IllegalArgument, "File name %q is reserved and cannot be created. If this is during upgrade "+
-			"change the name of the existing file or directory to another name before upgrading to the new release.", name)
+		return dfs.Errorf(dfs.IllegalArgument, "File name %q is reserved and cannot be created. "+
+			"If this is during upgrade change the name of the existing file or directory "+
+			"to another name before upgrading to the new release.", name)
 	}
 	if name == ".snapshot" {
 		return dfs.Errorf(dfs.IllegalArgument, "%q is a reserved name.", name)
@@ -115,65 +119,79 @@ func checkReservedName(inRoot bool, name string) error {
 
 // validateMkdirsOp checks a mkdirs. It succeeds if the directory exists, even if another client
 // created it after the permission check, because mkdirs is idempotent.
-func (s *State) validateMkdirsOp(o *op.Mkdirs) (createPlan, error) {
-	d, err := s.resolveMissingComponents(o.Parent, o.Names, o.Auth, 0)
-	exists := d.last != 0 && d.names == nil
+func (s *State) validateMkdirsOp(edit *op.Mkdirs) (createPlan, error) {
+	plan, err := s.resolveMissingComponents(edit.Parent, edit.Names, edit.Auth, 0)
+	exists := plan.last != 0 && plan.names == nil
 	if exists {
-		if !s.tree.InodeAt(d.last).IsDir() {
-			path := s.tree.FullPath(d.last)
-			return d, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Path is not a directory: " + path}
+		if !s.tree.InodeAt(plan.last).IsDir() {
+			path := s.tree.FullPath(plan.last)
+			return plan, &dfs.Error{
+				Kind: dfs.AlreadyExists,
+				Path: path,
+				Msg:  "Path is not a directory: " + path,
+			}
 		}
 		if err == nil || dfs.Is(err, dfs.Conflict) {
-			return d, nil
+			return plan, nil
 		}
 	}
 	if err != nil {
-		return d, err
+		return plan, err
 	}
 
-	if len(d.names) > 1 && !o.CreateParent {
-		return d, s.missingParentError(d)
+	if len(plan.names) > 1 && !edit.CreateParent {
+		return plan, s.missingParentError(plan)
 	}
-	if !s.tree.HasRoomForString(o.Owner) {
-		return d, dfs.Errorf(dfs.Other, "too many different user names")
+	if !s.tree.HasRoomForString(edit.Owner) {
+		return plan, dfs.Errorf(dfs.Other, "too many different user names")
 	}
-	return d, s.tree.VerifyQuota(d.dir, inode.QuotaDelta{NS: int64(len(d.names))}, 0)
+	return plan, s.tree.VerifyQuota(plan.dir, inode.QuotaDelta{NS: int64(len(plan.names))}, 0)
 }
 
-func (s *State) missingParentError(d createPlan) error {
-	path := s.tree.FullPathOfDescendant(d.dir, d.names[:len(d.names)-1]...)
+func (s *State) missingParentError(plan createPlan) error {
+	path := s.tree.FullPathOfDescendant(plan.dir, plan.names[:len(plan.names)-1]...)
 	return &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Parent directory doesn't exist: " + path}
 }
 
-func (s *State) mkdirs(o *op.Mkdirs) (any, error) {
-	d, err := s.validateMkdirsOp(o)
+func (s *State) mkdirs(edit *op.Mkdirs) (any, error) {
+	plan, err := s.validateMkdirsOp(edit)
 	if err != nil {
 		return nil, err
 	}
-	if len(d.names) > 0 {
-		s.createNestedDirs(d.dir, d.names, o.Owner, o.Mode&0o777|0o300, o.Mode, o.Unmasked, o.HasUnmasked, o.Time)
+	if len(plan.names) > 0 {
+		s.createNestedDirs(plan.dir, plan.names, edit.Owner,
+			edit.Mode&0o777|0o300, edit.Mode, edit.Unmasked, edit.HasUnmasked, edit.Time)
 	}
 	return true, nil
 }
 
 // createNestedDirs creates the path components in names below dir and returns the last one's inode
 // slot. The last directory's permissions are mode; the others' are parentMode, which includes u+wx.
-func (s *State) createNestedDirs(dir uint32, names []string, owner string, parentMode, mode, unmasked dfs.Mode, hasUnmasked bool, timeMillis int64) uint32 {
+func (s *State) createNestedDirs(
+	dir uint32, names []string, owner string,
+	parentMode, mode, unmasked dfs.Mode, hasUnmasked bool, timeMillis int64,
+) uint32 {
 	for i, name := range names {
-		m := parentMode
+		dirMode := parentMode
 		if i == len(names)-1 {
-			m = mode
+			dirMode = mode
 		}
-		u := m
+		dirUnmasked := dirMode
 		if hasUnmasked {
-			u = unmasked
+			dirUnmasked = unmasked
 			if i < len(names)-1 {
-				u = unmasked&0o777 | 0o300
+				dirUnmasked = unmasked&0o777 | 0o300
 			}
 		}
 
-		t := inode.Template{Type: dfs.TypeDirectory, Mode: m, Unmasked: u, Owner: owner, Time: timeMillis}
-		child := s.tree.CreateInode(dir, name, &t).Slot()
+		template := inode.Template{
+			Type:     dfs.TypeDirectory,
+			Mode:     dirMode,
+			Unmasked: dirUnmasked,
+			Owner:    owner,
+			Time:     timeMillis,
+		}
+		child := s.tree.CreateInode(dir, name, &template).Slot()
 		s.events.recordCreateEvent(child, false)
 		dir = child
 	}
@@ -182,89 +200,102 @@ func (s *State) createNestedDirs(dir uint32, names []string, owner string, paren
 
 // validateCreateOp validates a create. Its messages for an existing directory, an existing file and
 // a missing parent match HDFS, because clients compare them.
-func (s *State) validateCreateOp(o *op.Create) (createPlan, error) {
-	d, err := s.resolveMissingComponents(o.Parent, o.Names, o.Auth, o.Existing)
+func (s *State) validateCreateOp(edit *op.Create) (createPlan, error) {
+	plan, err := s.resolveMissingComponents(edit.Parent, edit.Names, edit.Auth, edit.Existing)
 	if err != nil {
-		return d, err
+		return plan, err
 	}
 
-	exists := d.last != 0
-	if len(o.Names) == 0 || (exists && s.tree.InodeAt(d.last).IsDir()) {
-		path := s.tree.FullPathOfDescendant(d.dir, o.Names...)
-		if len(o.Names) == 0 {
-			path = s.tree.FullPath(d.dir)
+	exists := plan.last != 0
+	if len(edit.Names) == 0 || (exists && s.tree.InodeAt(plan.last).IsDir()) {
+		path := s.tree.FullPathOfDescendant(plan.dir, edit.Names...)
+		if len(edit.Names) == 0 {
+			path = s.tree.FullPath(plan.dir)
 		}
-		return d, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: path + " already exists as a directory"}
+		return plan, &dfs.Error{
+			Kind: dfs.AlreadyExists,
+			Path: path,
+			Msg:  path + " already exists as a directory",
+		}
 	}
 
 	switch {
-	case exists && o.Flags&protocol.CreateFlagOverwrite == 0:
-		path := s.tree.FullPath(d.last)
-		return d, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: path + " for client " + o.Machine + " already exists"}
-	case !exists && len(d.names) > 1 && !o.CreateParent:
-		return d, s.missingParentError(d)
-	case !exists && o.Flags&protocol.CreateFlagCreate == 0:
-		path := s.tree.FullPathOfDescendant(d.dir, d.names...)
-		return d, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Can't overwrite non-existent " + path}
-	case o.BlockSize <= 0 || o.BlockSize > inode.MaxBlockLength:
-		return d, dfs.Errorf(dfs.IllegalArgument, "block size %d is out of range", o.BlockSize)
-	case !s.tree.HasRoomForString(o.Owner) || !s.tree.HasRoomForString(o.Machine):
-		return d, dfs.Errorf(dfs.Other, "too many different user and host names")
+	case exists && edit.Flags&protocol.CreateFlagOverwrite == 0:
+		path := s.tree.FullPath(plan.last)
+		return plan, &dfs.Error{
+			Kind: dfs.AlreadyExists,
+			Path: path,
+			Msg:  path + " for client " + edit.Machine + " already exists",
+		}
+	case !exists && len(plan.names) > 1 && !edit.CreateParent:
+		return plan, s.missingParentError(plan)
+	case !exists && edit.Flags&protocol.CreateFlagCreate == 0:
+		path := s.tree.FullPathOfDescendant(plan.dir, plan.names...)
+		return plan, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Can't overwrite non-existent " + path}
+	case edit.BlockSize <= 0 || edit.BlockSize > inode.MaxBlockLength:
+		return plan, dfs.Errorf(dfs.IllegalArgument, "block size %d is out of range", edit.BlockSize)
+	case !s.tree.HasRoomForString(edit.Owner) || !s.tree.HasRoomForString(edit.Machine):
+		return plan, dfs.Errorf(dfs.Other, "too many different user and host names")
 	}
 
-	if err := validateNewFileRedundancy(&s.tree, o); err != nil {
-		return d, err
+	if err := validateNewFileRedundancy(&s.tree, edit); err != nil {
+		return plan, err
 	}
-	return d, s.tree.VerifyQuota(d.dir, inode.QuotaDelta{NS: int64(len(d.names))}, 0)
+	return plan, s.tree.VerifyQuota(plan.dir, inode.QuotaDelta{NS: int64(len(plan.names))}, 0)
 }
 
 // create creates or overwrites a file and opens it for writing. An overwritten file is removed
 // first, and the new file gets a new inode.
-func (s *State) create(o *op.Create) (any, error) {
-	d, err := s.validateCreateOp(o)
+func (s *State) create(edit *op.Create) (any, error) {
+	plan, err := s.validateCreateOp(edit)
 	if err != nil {
 		return nil, err
 	}
 
-	r := &op.CreateResult{}
-	name := o.Names[len(o.Names)-1]
-	if d.last != 0 {
-		r.Replaced = dfs.InodeID(s.tree.InodeAt(d.last).ID())
+	result := &op.CreateResult{}
+	name := edit.Names[len(edit.Names)-1]
+	if plan.last != 0 {
+		result.Replaced = dfs.InodeID(s.tree.InodeAt(plan.last).ID())
 		var deleted op.DeleteResult
-		s.removeTree(d.last, &deleted)
+		s.removeTree(plan.last, &deleted)
 		deleted.DedupParityGroups()
-		r.Removed, r.Groups = deleted.Blocks, deleted.Groups
-		d.names = o.Names[len(o.Names)-1:]
+		result.Removed, result.Groups = deleted.Blocks, deleted.Groups
+		plan.names = edit.Names[len(edit.Names)-1:]
 	}
 
-	numCreated := int64(len(d.names))
-	dir := d.dir
+	numCreated := int64(len(plan.names))
+	dir := plan.dir
 	if numCreated > 1 {
 		// As in HDFS, implicitly created parents inherit the mode of the existing ancestor.
 		implicit := s.tree.InodeAt(dir).Perm()&0o777 | 0o300
-		dir = s.createNestedDirs(dir, d.names[:numCreated-1], o.Owner, implicit, implicit, implicit, o.HasUnmasked, o.Time)
+		dir = s.createNestedDirs(dir, plan.names[:numCreated-1], edit.Owner,
+			implicit, implicit, implicit, edit.HasUnmasked, edit.Time)
 	}
 
-	unmasked := o.Mode
-	if o.HasUnmasked {
-		unmasked = o.Unmasked
+	unmasked := edit.Mode
+	if edit.HasUnmasked {
+		unmasked = edit.Unmasked
 	}
 	file := s.tree.CreateInode(dir, name, &inode.Template{
 		Type:     dfs.TypeFile,
-		Mode:     o.Mode,
+		Mode:     edit.Mode,
 		Unmasked: unmasked,
-		Owner:    o.Owner,
-		Time:     o.Time,
-		Layout:   uint64(o.BlockSize)<<16 | uint64(assignNewFileRedundancy(&s.tree, o)),
-		Policy:   o.Policy,
+		Owner:    edit.Owner,
+		Time:     edit.Time,
+		Layout:   uint64(edit.BlockSize)<<16 | uint64(assignNewFileRedundancy(&s.tree, edit)),
+		Policy:   edit.Policy,
 	})
-	i := file.Slot()
-	if len(o.Key) > 0 {
-		file.PutXAttrs([]dfs.XAttr{{Space: dfs.XAttrRaw, Name: protocol.FileKeyXAttr, Value: append([]byte(nil), o.Key...)}})
+	slot := file.Slot()
+	if len(edit.Key) > 0 {
+		file.PutXAttrs([]dfs.XAttr{{
+			Space: dfs.XAttrRaw,
+			Name:  protocol.FileKeyXAttr,
+			Value: append([]byte(nil), edit.Key...),
+		}})
 	}
-	file.OpenForWriting(o.Holder, o.Machine, 0)
+	file.OpenForWriting(edit.Holder, edit.Machine, 0)
 
-	s.events.recordCreateEvent(i, o.Flags&protocol.CreateFlagOverwrite != 0)
-	r.Status = s.fileStatus(i)
-	return r, nil
+	s.events.recordCreateEvent(slot, edit.Flags&protocol.CreateFlagOverwrite != 0)
+	result.Status = s.fileStatus(slot)
+	return result, nil
 }

@@ -33,17 +33,17 @@ func (s *State) freeInode(slot uint32) {
 }
 
 // removeFile removes a file and lists its freed blocks in the delete's result.
-func (s *State) removeFile(slot uint32, r *op.DeleteResult) {
+func (s *State) removeFile(slot uint32, result *op.DeleteResult) {
 	s.tree.DetachInode(slot)
-	s.freeFileBlocksAndLease(slot, r)
+	s.freeFileBlocksAndLease(slot, result)
 	s.freeInode(slot)
 }
 
 // freeFileBlocksAndLease releases a deleted file's lease, frees its blocks and lists them in the
 // result.
-func (s *State) freeFileBlocksAndLease(slot uint32, r *op.DeleteResult) {
+func (s *State) freeFileBlocksAndLease(slot uint32, result *op.DeleteResult) {
 	file := s.tree.EditInode(slot, inode.Unversioned)
-	s.removeAllBlocks(file, r)
+	s.removeAllBlocks(file, result)
 	if s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
 		file.CloseAndRemoveFromLease()
 	}
@@ -53,12 +53,12 @@ func (s *State) freeFileBlocksAndLease(slot uint32, r *op.DeleteResult) {
 // exist, for which HDFS returns false. It returns dfs.Conflict if the caller's permission check is
 // out of date: the name now refers to another inode, or permissions may have changed along the path
 // or inside the subtree.
-func (s *State) validateDeleteOp(o *op.Delete) (target uint32, err error) {
-	if o.Reap > 0 {
+func (s *State) validateDeleteOp(edit *op.Delete) (target uint32, err error) {
+	if edit.Reap > 0 {
 		return 0, nil // the op has no target: it only frees what earlier deletes have detached
 	}
 
-	dir := s.tree.LookupLiveInode(o.Parent)
+	dir := s.tree.LookupLiveInode(edit.Parent)
 	if dir == 0 {
 		return 0, errConflict
 	}
@@ -66,91 +66,95 @@ func (s *State) validateDeleteOp(o *op.Delete) (target uint32, err error) {
 		return 0, parentNotDirectoryError(s.tree.FullPath(dir))
 	}
 
-	target = s.tree.LookupChild(dir, o.Name)
+	target = s.tree.LookupChild(dir, edit.Name)
 	if target == 0 {
 		// Another client removed the inode after the caller checked its permissions.
-		if o.Auth != 0 && o.Target != 0 {
+		if edit.Auth != 0 && edit.Target != 0 {
 			return 0, errConflict
 		}
 		return 0, nil
 	}
 
 	// The name may now refer to another inode, or the permissions may have changed.
-	in := s.tree.InodeAt(target)
-	targetChanged := o.Auth != 0 &&
-		(in.ID() != uint64(o.Target) || s.tree.PathPermissionHash(target) != o.Auth)
-	if targetChanged || s.HasAccessChanged(o.Target, o.Epoch) {
+	node := s.tree.InodeAt(target)
+	targetChanged := edit.Auth != 0 &&
+		(node.ID() != uint64(edit.Target) || s.tree.PathPermissionHash(target) != edit.Auth)
+	if targetChanged || s.HasAccessChanged(edit.Target, edit.Epoch) {
 		return 0, errConflict
 	}
 
-	if in.IsDir() && in.BlockOrChildCount() > 0 && !o.Recursive {
+	if node.IsDir() && node.BlockOrChildCount() > 0 && !edit.Recursive {
 		path := s.tree.FullPath(target)
-		return 0, &dfs.Error{Kind: dfs.NotEmpty, Path: path, Msg: "`" + path + " is non empty': Directory is not empty"}
+		return 0, &dfs.Error{
+			Kind: dfs.NotEmpty,
+			Path: path,
+			Msg:  "`" + path + " is non empty': Directory is not empty",
+		}
 	}
 	return target, s.history.checkNoSnapshotsBelow(target)
 }
 
-func (s *State) deleteInode(o *op.Delete) (any, error) {
-	target, err := s.validateDeleteOp(o)
+func (s *State) deleteInode(edit *op.Delete) (any, error) {
+	target, err := s.validateDeleteOp(edit)
 	if err != nil {
 		return nil, err
 	}
 
-	r := &op.DeleteResult{}
-	if o.Reap > 0 {
-		r.OK = true
-		s.freeDeletedInodes(int(o.Reap), r)
-		r.DedupParityGroups()
-		return r, nil
+	result := &op.DeleteResult{}
+	if edit.Reap > 0 {
+		result.OK = true
+		s.freeDeletedInodes(int(edit.Reap), result)
+		result.DedupParityGroups()
+		return result, nil
 	}
 
 	if target != 0 {
 		parent := s.tree.InodeAt(target).Parent()
-		s.events.recordUnlinkEvent(target, o.Time)
-		s.removeTree(target, r)
-		s.tree.AdvanceModTime(parent, o.Time)
-		r.OK = true
-		r.DedupParityGroups()
+		s.events.recordUnlinkEvent(target, edit.Time)
+		s.removeTree(target, result)
+		s.tree.AdvanceModTime(parent, edit.Time)
+		result.OK = true
+		result.DedupParityGroups()
 	}
-	r.Pending = s.HasPendingDeletes()
-	return r, nil
+	result.Pending = s.HasPendingDeletes()
+	return result, nil
 }
 
 // removeTree removes a subtree. A small one is freed immediately, and a large one is left to
-// freeDeletedInodes. Open files are added to r.Files; their writers get an error on their next
+// freeDeletedInodes. Open files are added to result.Files; their writers get an error on their next
 // call.
-func (s *State) removeTree(i uint32, r *op.DeleteResult) {
-	in := s.tree.InodeAt(i)
-	if in.HasFlag(inode.FlagOpen) {
-		r.Files = append(r.Files, dfs.InodeID(in.ID()))
+func (s *State) removeTree(root uint32, result *op.DeleteResult) {
+	node := s.tree.InodeAt(root)
+	if node.HasFlag(inode.FlagOpen) {
+		result.Files = append(result.Files, dfs.InodeID(node.ID()))
 	}
 
-	if s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(in.ID()) {
-		s.deleteSubtreeKeepingSnapshots(i, true, r)
+	if s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(node.ID()) {
+		s.deleteSubtreeKeepingSnapshots(root, true, result)
 		return
 	}
-	if !in.IsDir() {
-		s.removeFile(i, r)
+	if !node.IsDir() {
+		s.removeFile(root, result)
 		return
 	}
 
-	slots, all := s.tree.ListSubtree(i, batchsize.Limit(maxInodesFreedPerOp))
-	if s.history.subtreeMayBeInSnapshot(slots, all) {
-		s.deleteSubtreeKeepingSnapshots(i, false, r)
+	slots, isComplete := s.tree.ListSubtree(root, batchsize.Limit(maxInodesFreedPerOp))
+	if s.history.subtreeMayBeInSnapshot(slots, isComplete) {
+		s.deleteSubtreeKeepingSnapshots(root, false, result)
 		return
 	}
-	if !all {
-		s.tree.QueueSubtreeForDeletion(i)
+	if !isComplete {
+		s.tree.QueueSubtreeForDeletion(root)
 		return
 	}
 
 	s.tree.FreeSubtree(slots, func(slot uint32) {
 		in := s.tree.InodeAt(slot)
 		if in.HasFlag(inode.FlagOpen) {
-			r.Files = append(r.Files, dfs.InodeID(in.ID()))
+			result.Files = append(result.Files, dfs.InodeID(in.ID()))
 		}
 		if in.IsFile() {
-			s.freeFileBlocksAndLease(slot, r)
+			s.freeFileBlocksAndLease(slot, result)
 		}
 		s.history.dropInodeSnapshotRecords(slot)
 	})
@@ -161,13 +165,13 @@ func (s *State) removeTree(i uint32, r *op.DeleteResult) {
 //
 // The order is deterministic: subtrees by their root's inode ID, and children by name. A child
 // directory is queued as a subtree of its own, which avoids recursion.
-func (s *State) freeDeletedInodes(limit int, r *op.DeleteResult) {
-	limit = s.freeInodesPastHistoryWindow(limit, r)
-	limit = s.cleanUpDeletedSnapshots(limit, r)
-	limit = s.freeDetachedSubtrees(limit, r)
-	limit = s.pruneDirsKeptForSnapshots(limit, r)
+func (s *State) freeDeletedInodes(limit int, result *op.DeleteResult) {
+	limit = s.freeInodesPastHistoryWindow(limit, result)
+	limit = s.cleanUpDeletedSnapshots(limit, result)
+	limit = s.freeDetachedSubtrees(limit, result)
+	limit = s.pruneDirsKeptForSnapshots(limit, result)
 	s.history.dropObsoleteRenameRecords(limit)
-	r.Pending = s.HasPendingDeletes()
+	result.Pending = s.HasPendingDeletes()
 }
 
 // HasPendingDeletes reports whether deleted subtrees or snapshots are still waiting to be freed.
@@ -179,21 +183,23 @@ func (s *State) HasPendingDeletes() bool {
 		s.history.hasExpiredDeletedInodes()
 }
 
-func (s *State) freeDetachedSubtrees(limit int, r *op.DeleteResult) int {
+func (s *State) freeDetachedSubtrees(limit int, result *op.DeleteResult) int {
 	var page []uint32
 	for limit > 0 {
-		i := s.tree.NextDeletedSubtree()
-		if i == 0 {
+		root := s.tree.NextDeletedSubtree()
+		if root == 0 {
 			break
 		}
-		page, _ = s.tree.AppendChildPage(page[:0], i, "", limit)
+
+		page, _ = s.tree.AppendChildPage(page[:0], root, "", limit)
 		for _, child := range page {
-			s.freeFileOrQueueDirForDeletion(child, r)
+			s.freeFileOrQueueDirForDeletion(child, result)
 		}
 		limit -= len(page)
+
 		// Free the subtree's root last, in the next op if this op has reached its limit.
-		if s.tree.InodeAt(i).BlockOrChildCount() == 0 && limit > 0 {
-			s.freeInode(i)
+		if s.tree.InodeAt(root).BlockOrChildCount() == 0 && limit > 0 {
+			s.freeInode(root)
 			limit--
 		}
 	}
@@ -202,22 +208,23 @@ func (s *State) freeDetachedSubtrees(limit int, r *op.DeleteResult) int {
 
 // freeFileOrQueueDirForDeletion disposes of one inode of a deleted subtree. A file is freed
 // immediately, and a directory is queued so that its children are freed later.
-func (s *State) freeFileOrQueueDirForDeletion(slot uint32, r *op.DeleteResult) {
-	in := s.tree.InodeAt(slot)
+func (s *State) freeFileOrQueueDirForDeletion(slot uint32, result *op.DeleteResult) {
+	node := s.tree.InodeAt(slot)
 	// The inode was renamed into the deleted subtree, and a snapshot still shows it at its old
 	// path.
-	if in.HasFlag(inode.FlagSnapshot) && s.history.isNeededForSnapshotOrRollback(in.ID()) {
-		s.retainInodeForSnapshots(slot, r)
+	if node.HasFlag(inode.FlagSnapshot) && s.history.isNeededForSnapshotOrRollback(node.ID()) {
+		s.retainInodeForSnapshots(slot, result)
 		return
 	}
-	if in.IsDir() {
+	if node.IsDir() {
 		s.tree.QueueSubtreeForDeletion(slot)
 		return
 	}
-	if in.HasFlag(inode.FlagOpen) {
-		r.Files = append(r.Files, dfs.InodeID(in.ID()))
+
+	if node.HasFlag(inode.FlagOpen) {
+		result.Files = append(result.Files, dfs.InodeID(node.ID()))
 	}
-	s.removeFile(slot, r)
+	s.removeFile(slot, result)
 }
 
 // renamePlan is the result of validating a rename.
@@ -232,56 +239,62 @@ type renamePlan struct {
 // been applied since the NameNode checked permissions. It returns dfs.Conflict if the names now
 // refer to other inodes or their permissions have changed. An op without a permission hash (Auth 0)
 // skips that check.
-func (s *State) validateRenameOp(o *op.Rename) (m renamePlan, err error) {
-	from := s.tree.LookupLiveInode(o.SrcParent)
-	m.dir = s.tree.LookupLiveInode(o.DstParent)
-	if from == 0 || m.dir == 0 || !s.tree.InodeAt(from).IsDir() {
-		return m, errConflict
+func (s *State) validateRenameOp(edit *op.Rename) (plan renamePlan, err error) {
+	srcParent := s.tree.LookupLiveInode(edit.SrcParent)
+	plan.dir = s.tree.LookupLiveInode(edit.DstParent)
+	if srcParent == 0 || plan.dir == 0 || !s.tree.InodeAt(srcParent).IsDir() {
+		return plan, errConflict
 	}
-	if !s.tree.InodeAt(m.dir).IsDir() {
-		path := s.tree.FullPath(m.dir)
-		if o.Legacy {
-			return m, parentNotDirectoryError(path)
+	if !s.tree.InodeAt(plan.dir).IsDir() {
+		path := s.tree.FullPath(plan.dir)
+		if edit.Legacy {
+			return plan, parentNotDirectoryError(path)
 		}
-		return m, &dfs.Error{
+		return plan, &dfs.Error{
 			Kind: dfs.ParentNotDirectory,
 			Path: path,
-			Msg:  "rename destination parent " + s.tree.FullPathOfDescendant(m.dir, o.DstName) + " is a file.",
+			Msg: "rename destination parent " + s.tree.FullPathOfDescendant(plan.dir, edit.DstName) +
+				" is a file.",
 		}
 	}
 
-	m.src, m.dst = s.tree.LookupChild(from, o.SrcName), s.tree.LookupChild(m.dir, o.DstName)
-	if m.src == 0 {
-		if o.Auth != 0 && o.Source != 0 {
-			return m, errConflict
+	plan.src = s.tree.LookupChild(srcParent, edit.SrcName)
+	plan.dst = s.tree.LookupChild(plan.dir, edit.DstName)
+	if plan.src == 0 {
+		if edit.Auth != 0 && edit.Source != 0 {
+			return plan, errConflict
 		}
-		path := s.tree.FullPathOfDescendant(from, o.SrcName)
-		return rejectRename(o, m, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "rename source " + path + " is not found."})
+		path := s.tree.FullPathOfDescendant(srcParent, edit.SrcName)
+		return rejectRename(edit, plan, &dfs.Error{
+			Kind: dfs.NotFound,
+			Path: path,
+			Msg:  "rename source " + path + " is not found.",
+		})
 	}
 
-	if o.Auth != 0 {
+	if edit.Auth != 0 {
 		// Permissions were checked on the destination if it exists, and otherwise on its parent.
-		target := m.dir
-		if m.dst != 0 {
-			target = m.dst
+		target := plan.dir
+		if plan.dst != 0 {
+			target = plan.dst
 		}
-		sourceReplaced := s.tree.InodeAt(m.src).ID() != uint64(o.Source)
+		sourceReplaced := s.tree.InodeAt(plan.src).ID() != uint64(edit.Source)
 		if sourceReplaced {
-			return m, errConflict
+			return plan, errConflict
 		}
-		permissionsChanged := s.tree.PathPermissionHash(m.src) != o.Auth ||
-			s.tree.PathPermissionHash(target) != o.DstAuth ||
-			s.HasAccessChanged(o.Source, o.Epoch)
+		permissionsChanged := s.tree.PathPermissionHash(plan.src) != edit.Auth ||
+			s.tree.PathPermissionHash(target) != edit.DstAuth ||
+			s.HasAccessChanged(edit.Source, edit.Epoch)
 		if permissionsChanged {
-			return m, errConflict
+			return plan, errConflict
 		}
 	}
-	return s.checkRenameDestination(o, m)
+	return s.checkRenameDestination(edit, plan)
 }
 
 // rejectRename makes the legacy rename RPC return false, and rename2 fail with err.
-func rejectRename(o *op.Rename, plan renamePlan, err *dfs.Error) (renamePlan, error) {
-	if o.Legacy {
+func rejectRename(edit *op.Rename, plan renamePlan, err *dfs.Error) (renamePlan, error) {
+	if edit.Legacy {
 		plan.returnFalse = true
 		return plan, nil
 	}
@@ -290,20 +303,25 @@ func rejectRename(o *op.Rename, plan renamePlan, err *dfs.Error) (renamePlan, er
 
 // checkRenameDestination rejects a rename into its own subtree, over a destination that must not be
 // replaced, or beyond a quota.
-func (s *State) checkRenameDestination(o *op.Rename, plan renamePlan) (renamePlan, error) {
+func (s *State) checkRenameDestination(edit *op.Rename, plan renamePlan) (renamePlan, error) {
 	if plan.src == plan.dst {
-		if o.Legacy {
+		if edit.Legacy {
 			plan.isNoop = true
 			return plan, nil
 		}
 		path := s.tree.FullPath(plan.src)
-		return plan, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "The source " + path + " and destination " + path + " are the same"}
+		return plan, &dfs.Error{
+			Kind: dfs.AlreadyExists,
+			Path: path,
+			Msg:  "The source " + path + " and destination " + path + " are the same",
+		}
 	}
 
-	for p := plan.dir; p != 0; p = s.tree.InodeAt(p).Parent() {
-		if p == plan.src {
-			return rejectRename(o, plan, dfs.Errorf(dfs.Other, "Rename destination %s is a directory or file under source %s",
-				s.tree.FullPathOfDescendant(plan.dir, o.DstName), s.tree.FullPath(plan.src)))
+	for ancestor := plan.dir; ancestor != 0; ancestor = s.tree.InodeAt(ancestor).Parent() {
+		if ancestor == plan.src {
+			return rejectRename(edit, plan, dfs.Errorf(dfs.Other,
+				"Rename destination %s is a directory or file under source %s",
+				s.tree.FullPathOfDescendant(plan.dir, edit.DstName), s.tree.FullPath(plan.src)))
 		}
 	}
 
@@ -311,43 +329,47 @@ func (s *State) checkRenameDestination(o *op.Rename, plan renamePlan) (renamePla
 		return plan, err
 	}
 	if plan.dst != 0 {
-		if err := s.checkRenameOverwrite(plan, o.Overwrite && !o.Legacy); err != nil {
-			return rejectRename(o, plan, err)
+		if err := s.checkRenameOverwrite(plan, edit.Overwrite && !edit.Legacy); err != nil {
+			return rejectRename(edit, plan, err)
 		}
-	} else if err := s.validateNewInodeNames(plan.dir, []string{o.DstName}); err != nil {
+	} else if err := s.validateNewInodeNames(plan.dir, []string{edit.DstName}); err != nil {
 		return plan, err
 	}
 
 	if s.tree.HasQuotas() {
-		return plan, s.tree.VerifyQuota(plan.dir, s.destinationQuotaDelta(plan), s.tree.InodeAt(plan.src).Parent())
+		srcParent := s.tree.InodeAt(plan.src).Parent()
+		return plan, s.tree.VerifyQuota(plan.dir, s.destinationQuotaDelta(plan), srcParent)
 	}
 	return plan, nil
 }
 
 // destinationQuotaDelta returns the quota usage that a rename adds to its destination directory:
 // that of the moved subtree, minus that of any inode that it overwrites.
-func (s *State) destinationQuotaDelta(plan renamePlan) (g inode.QuotaDelta) {
-	g.NS, g.DS = s.tree.QuotaUsage(plan.src)
-	typed := s.tree.HasStorageTypeQuotaOnPath(plan.dir)
-	if typed && s.tree.MovesStorageTypeUsage(s.tree.InodeAt(plan.src).Parent(), plan.dir) {
+func (s *State) destinationQuotaDelta(plan renamePlan) (delta inode.QuotaDelta) {
+	delta.NS, delta.DS = s.tree.QuotaUsage(plan.src)
+	hasTypeQuota := s.tree.HasStorageTypeQuotaOnPath(plan.dir)
+	if hasTypeQuota && s.tree.MovesStorageTypeUsage(s.tree.InodeAt(plan.src).Parent(), plan.dir) {
 		policy := cmp.Or(s.choosePolicyAfterRename(plan), s.tree.InheritedStoragePolicy(plan.dir))
-		g.Types = s.tree.StorageTypeUsageUnderPolicy(plan.src, policy)
+		delta.Types = s.tree.StorageTypeUsageUnderPolicy(plan.src, policy)
 	}
+
 	if plan.dst != 0 {
 		ns, ds := s.tree.QuotaUsage(plan.dst)
-		g.NS, g.DS = g.NS-ns, g.DS-ds
-		if typed {
-			for k, n := range s.tree.CurrentStorageTypeUsage(plan.dst) {
-				g.Types[k] -= n
+		delta.NS, delta.DS = delta.NS-ns, delta.DS-ds
+		if hasTypeQuota {
+			for i, bytes := range s.tree.CurrentStorageTypeUsage(plan.dst) {
+				delta.Types[i] -= bytes
 			}
 		}
 	}
-	return g
+	return delta
 }
 
 // CheckRenameOverwrite returns an error unless a rename of src may replace dst. Both must exist.
 func (s *State) CheckRenameOverwrite(src, dst dfs.InodeID, overwrite bool) error {
-	if err := s.checkRenameOverwrite(renamePlan{src: s.tree.LookupLiveInode(src), dst: s.tree.LookupLiveInode(dst)}, overwrite); err != nil {
+	plan := renamePlan{src: s.tree.LookupLiveInode(src), dst: s.tree.LookupLiveInode(dst)}
+	// Returned directly, a nil *dfs.Error would become an error that is not nil.
+	if err := s.checkRenameOverwrite(plan, overwrite); err != nil {
 		return err
 	}
 	return nil
@@ -358,9 +380,14 @@ func (s *State) checkRenameOverwrite(plan renamePlan, overwrite bool) *dfs.Error
 	path := s.tree.FullPath(plan.dst)
 	switch {
 	case src.IsDir() != dst.IsDir():
-		return dfs.Errorf(dfs.Other, "Source %s and destination %s must both be directories", s.tree.FullPath(plan.src), path)
+		return dfs.Errorf(dfs.Other, "Source %s and destination %s must both be directories",
+			s.tree.FullPath(plan.src), path)
 	case !overwrite:
-		return &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "rename destination " + path + " already exists"}
+		return &dfs.Error{
+			Kind: dfs.AlreadyExists,
+			Path: path,
+			Msg:  "rename destination " + path + " already exists",
+		}
 	case dst.IsDir() && dst.BlockOrChildCount() > 0:
 		return dfs.Errorf(dfs.Other, "rename destination directory is not empty: %s", path)
 	}
@@ -369,46 +396,54 @@ func (s *State) checkRenameOverwrite(plan renamePlan, overwrite bool) *dfs.Error
 
 // rename changes an inode's parent and name, after removing any inode that it overwrites. Its cost
 // is independent of the subtree's size, unless storage type quotas must be recounted.
-func (s *State) rename(o *op.Rename) (any, error) {
-	m, err := s.validateRenameOp(o)
+func (s *State) rename(edit *op.Rename) (any, error) {
+	plan, err := s.validateRenameOp(edit)
 	if err != nil {
 		return nil, err
 	}
-	if m.returnFalse || m.isNoop {
-		return &op.RenameResult{OK: !m.returnFalse}, nil
+	if plan.returnFalse || plan.isNoop {
+		return &op.RenameResult{OK: !plan.returnFalse}, nil
 	}
-	return s.executeRename(o, m), nil
+	return s.executeRename(edit, plan), nil
 }
 
-func (s *State) executeRename(o *op.Rename, m renamePlan) *op.RenameResult {
-	r := &op.RenameResult{OK: true}
+func (s *State) executeRename(edit *op.Rename, plan renamePlan) *op.RenameResult {
+	result := &op.RenameResult{OK: true}
 	// Remember the source's parent directory, which the rename is about to change.
-	from := s.tree.InodeAt(m.src).Parent()
+	srcParent := s.tree.InodeAt(plan.src).Parent()
 
-	if m.dst != 0 {
-		var d op.DeleteResult
-		s.removeTree(m.dst, &d)
-		d.DedupParityGroups()
-		r.Blocks = d.Blocks
-		r.Files = d.Files
-		r.Groups = d.Groups
+	if plan.dst != 0 {
+		var deleted op.DeleteResult
+		s.removeTree(plan.dst, &deleted)
+		deleted.DedupParityGroups()
+		result.Blocks = deleted.Blocks
+		result.Files = deleted.Files
+		result.Groups = deleted.Groups
 	}
 
-	if policy := s.choosePolicyAfterRename(m); policy != s.tree.InodeAt(m.src).StoragePolicy() {
-		s.setRetainedPolicy(s.tree.EditInode(m.src, inode.Update), policy)
+	if policy := s.choosePolicyAfterRename(plan); policy != s.tree.InodeAt(plan.src).StoragePolicy() {
+		s.setRetainedPolicy(s.tree.EditInode(plan.src, inode.Update), policy)
 	}
 
-	source := s.events.pathForEvent(m.src)
-	roots := s.history.snap.subtreeCounts[s.tree.InodeAt(m.src).ID()]
-	s.history.adjustSnapshottableDirCounts(from, snapshottableCount{all: -roots.all, withSnapshots: -roots.withSnapshots})
-	s.tree.RenameInode(m.src, m.dir, o.DstName)
-	s.history.adjustSnapshottableDirCounts(m.dir, roots)
-	s.history.recordRenameForSnapshots(m.src)
+	srcPath := s.events.pathForEvent(plan.src)
+	roots := s.history.snap.subtreeCounts[s.tree.InodeAt(plan.src).ID()]
+	s.history.adjustSnapshottableDirCounts(srcParent, snapshottableCount{
+		all:           -roots.all,
+		withSnapshots: -roots.withSnapshots,
+	})
+	s.tree.RenameInode(plan.src, plan.dir, edit.DstName)
+	s.history.adjustSnapshottableDirCounts(plan.dir, roots)
+	s.history.recordRenameForSnapshots(plan.src)
 
-	if source != "" {
-		s.events.recordEvent(protocol.Event{Kind: protocol.EventRename, Path: source, Dst: s.tree.FullPath(m.src), Time: o.Time})
+	if srcPath != "" {
+		s.events.recordEvent(protocol.Event{
+			Kind: protocol.EventRename,
+			Path: srcPath,
+			Dst:  s.tree.FullPath(plan.src),
+			Time: edit.Time,
+		})
 	}
-	s.tree.AdvanceModTime(from, o.Time)
-	s.tree.AdvanceModTime(m.dir, o.Time)
-	return r
+	s.tree.AdvanceModTime(srcParent, edit.Time)
+	s.tree.AdvanceModTime(plan.dir, edit.Time)
+	return result
 }

@@ -25,28 +25,37 @@ type ListingPage struct {
 	prefetchSink    uint64 // meaningless; keeps the compiler from removing the reads
 }
 
-// ReadListingPage fills p with up to limit directory entries whose names sort after the given one,
-// in HDFS's order. A file has none. The cost depends on the page's size, not the directory's.
-func (s *State) ReadListingPage(p *ListingPage, dir dfs.InodeID, after string, limit int) {
-	p.s = s
-	p.slots = p.slots[:0]
-	p.snapshotEntries = p.snapshotEntries[:0]
-	p.Remaining = 0
-	p.NeededSort = false
-	p.isPrefetched = false
-	p.version = ListingVersion{}
+// ReadListingPage fills page with up to limit directory entries whose names sort after the given
+// one, in HDFS's order. A file has none. The cost depends on the page's size, not the directory's.
+func (s *State) ReadListingPage(page *ListingPage, dir dfs.InodeID, after string, limit int) {
+	page.s = s
+	page.slots = page.slots[:0]
+	page.snapshotEntries = page.snapshotEntries[:0]
+	page.Remaining = 0
+	page.NeededSort = false
+	page.isPrefetched = false
+	page.version = ListingVersion{}
+
 	if dir.InSnapshot() {
-		p.snapshotEntries, p.Remaining = s.listDirInSnapshot(p.snapshotEntries, dir, after, limit)
+		page.snapshotEntries, page.Remaining = s.listDirInSnapshot(page.snapshotEntries, dir, after, limit)
 		return
 	}
-	d := s.tree.LookupLiveInode(dir)
-	if d == 0 || !s.tree.InodeAt(d).IsDir() {
+	slot := s.tree.LookupLiveInode(dir)
+	if slot == 0 || !s.tree.InodeAt(slot).IsDir() {
 		return
 	}
-	p.inherited, p.ec = s.tree.InheritedStoragePolicy(d), s.tree.EffectiveECPolicy(d)
-	p.version = ListingVersion{Dir: dir, After: after, Limit: limit, version: s.tree.ListingVersion(d), inherited: p.inherited, ec: p.ec}
-	p.NeededSort = !s.tree.AreChildrenSorted(d)
-	p.slots, p.Remaining = s.tree.AppendChildPage(p.slots, d, after, limit)
+
+	page.inherited, page.ec = s.tree.InheritedStoragePolicy(slot), s.tree.EffectiveECPolicy(slot)
+	page.version = ListingVersion{
+		Dir:       dir,
+		After:     after,
+		Limit:     limit,
+		version:   s.tree.ListingVersion(slot),
+		inherited: page.inherited,
+		ec:        page.ec,
+	}
+	page.NeededSort = !s.tree.AreChildrenSorted(slot)
+	page.slots, page.Remaining = s.tree.AppendChildPage(page.slots, slot, after, limit)
 }
 
 // prefetchEntries loads the page's inodes and names, which are scattered in memory, into the CPU
@@ -82,40 +91,46 @@ func (p *ListingPage) EntryID(i int) dfs.InodeID {
 	return dfs.InodeID(p.s.tree.InodeAt(p.slots[i]).ID())
 }
 
-// Entry fills st with the status of entry i. st's name is valid only as long as the page is.
-func (p *ListingPage) Entry(st *dfs.FileStatus, i int) {
+// Entry fills status with that of entry i. The name in status is valid only as long as the page is.
+func (p *ListingPage) Entry(status *dfs.FileStatus, i int) {
 	if len(p.snapshotEntries) > 0 {
-		*st = p.snapshotEntries[i]
+		*status = p.snapshotEntries[i]
 		return
 	}
 	if !p.isPrefetched { // not earlier, because a cached response needs no entries
 		p.prefetchEntries()
 	}
+
 	slot := p.slots[i]
-	p.s.fillFileStatus(st, slot, p.inherited)
+	p.s.fillFileStatus(status, slot, p.inherited)
 	if len(p.s.tree.ECPolicies()) > 0 {
-		p.s.tree.AddECPolicyToFileStatus(st, slot, p.ec)
+		p.s.tree.AddECPolicyToFileStatus(status, slot, p.ec)
 	}
-	st.Name = inode.UnsafeString(p.s.tree.NameBytes(p.s.tree.InodeAt(slot)))
+	status.Name = inode.UnsafeString(p.s.tree.NameBytes(p.s.tree.InodeAt(slot)))
 }
 
 // ListDir is like ReadListingPage but appends the entries to dst, with copies of their names.
-func (s *State) ListDir(dst []dfs.FileStatus, dir dfs.InodeID, after string, limit int) (page []dfs.FileStatus, remaining int) {
-	var p ListingPage
-	s.ReadListingPage(&p, dir, after, limit)
-	start, total := len(dst), 0
-	dst = slices.Grow(dst, p.Len())[:start+p.Len()]
-	for i := range p.Len() {
-		p.Entry(&dst[start+i], i)
-		total += len(dst[start+i].Name)
+func (s *State) ListDir(
+	dst []dfs.FileStatus, dir dfs.InodeID, after string, limit int,
+) (page []dfs.FileStatus, remaining int) {
+	var listing ListingPage
+	s.ReadListingPage(&listing, dir, after, limit)
+
+	start, nameBytes := len(dst), 0
+	dst = slices.Grow(dst, listing.Len())[:start+listing.Len()]
+	for i := range listing.Len() {
+		listing.Entry(&dst[start+i], i)
+		nameBytes += len(dst[start+i].Name)
 	}
-	names := make([]byte, 0, total)
+
+	// The names are valid only as long as the page is. Copy them all into one allocation.
+	names := make([]byte, 0, nameBytes)
 	for i := range dst[start:] {
-		st, from := &dst[start+i], len(names)
-		names = append(names, st.Name...)
-		st.Name = inode.UnsafeString(names[from:])
+		status, from := &dst[start+i], len(names)
+		names = append(names, status.Name...)
+		status.Name = inode.UnsafeString(names[from:])
 	}
-	return dst, p.Remaining
+	return dst, listing.Remaining
 }
 
 // ListingVersion identifies the contents of a page of a directory listing. Pages with equal
@@ -132,6 +147,6 @@ type ListingVersion struct {
 
 // ListingVersion returns the key under which this part of a directory listing can be cached. ok is
 // false if the listed path is a file or is in a snapshot.
-func (p *ListingPage) ListingVersion() (e ListingVersion, ok bool) {
+func (p *ListingPage) ListingVersion() (version ListingVersion, ok bool) {
 	return p.version, p.version.Dir != 0
 }

@@ -24,74 +24,87 @@ func illegalArgumentError(format string, args ...any) error {
 
 // describeECPolicy formats an erasure coding policy as HDFS does.
 func describeECPolicy(p *dfs.ECPolicy) string {
-	return fmt.Sprintf("ErasureCodingPolicy=[Name=%s, Schema=[ECSchema=[Codec=%s, numDataUnits=%d, numParityUnits=%d]], CellSize=%d, Id=%d]",
+	return fmt.Sprintf("ErasureCodingPolicy=[Name=%s, "+
+		"Schema=[ECSchema=[Codec=%s, numDataUnits=%d, numParityUnits=%d]], CellSize=%d, Id=%d]",
 		p.Name, p.Codec, p.Data, p.Parity, p.CellSize, p.ID)
 }
 
 // buildECPolicy validates an erasure coding policy record and returns the policy.
-func buildECPolicy(r *op.ECPolicyRecord) (*dfs.ECPolicy, error) {
+func buildECPolicy(record *op.ECPolicyRecord) (*dfs.ECPolicy, error) {
 	switch {
-	case r.Codec != dfs.CodecRS && r.Codec != dfs.CodecRSLegacy && r.Codec != dfs.CodecXOR:
-		return nil, illegalArgumentError("Codec name %s is not supported", r.Codec)
-	case r.Data < 1 || r.Parity < 1:
-		return nil, illegalArgumentError("A policy needs at least one data unit and one parity unit, and this one has %d and %d", r.Data, r.Parity)
-	case r.Data > dfs.MaxBlocksInGroup-r.Parity:
+	case record.Codec != dfs.CodecRS && record.Codec != dfs.CodecRSLegacy && record.Codec != dfs.CodecXOR:
+		return nil, illegalArgumentError("Codec name %s is not supported", record.Codec)
+	case record.Data < 1 || record.Parity < 1:
+		return nil, illegalArgumentError(
+			"A policy needs at least one data unit and one parity unit, and this one has %d and %d",
+			record.Data, record.Parity)
+	case record.Data > dfs.MaxBlocksInGroup-record.Parity:
 		return nil, illegalArgumentError(
 			"Number of data and parity blocks in an EC group %d should not exceed maximum %d",
-			r.Data+r.Parity,
-			dfs.MaxBlocksInGroup,
-		)
-	case r.Codec == dfs.CodecXOR && r.Parity != 1:
-		return nil, illegalArgumentError("Codec xor computes one parity unit and not %d: use codec rs", r.Parity)
-	case r.CellSize < 1 || r.CellSize > math.MaxInt32 || r.CellSize%1024 != 0:
-		return nil, illegalArgumentError("Cell size %d is not a positive multiple of 1024 bytes", r.CellSize)
+			record.Data+record.Parity, dfs.MaxBlocksInGroup)
+	case record.Codec == dfs.CodecXOR && record.Parity != 1:
+		return nil, illegalArgumentError(
+			"Codec xor computes one parity unit and not %d: use codec rs", record.Parity)
+	case record.CellSize < 1 || record.CellSize > math.MaxInt32 || record.CellSize%1024 != 0:
+		return nil, illegalArgumentError(
+			"Cell size %d is not a positive multiple of 1024 bytes", record.CellSize)
 	}
-	p := &dfs.ECPolicy{ID: r.ID, Codec: strings.Clone(r.Codec), Data: int(r.Data), Parity: int(r.Parity), CellSize: int(r.CellSize)}
-	p.Name = dfs.ECPolicyName(p.Codec, p.Data, p.Parity, p.CellSize)
-	return p, nil
+
+	policy := &dfs.ECPolicy{
+		ID:       record.ID,
+		Codec:    strings.Clone(record.Codec),
+		Data:     int(record.Data),
+		Parity:   int(record.Parity),
+		CellSize: int(record.CellSize),
+	}
+	policy.Name = dfs.ECPolicyName(policy.Codec, policy.Data, policy.Parity, policy.CellSize)
+	return policy, nil
 }
 
 // validateECPolicyOp checks an op that adds or changes an erasure coding policy, and returns the
 // resulting policy table entry.
-func validateECPolicyOp(t *inode.Tree, o *op.ECPolicy) (row inode.ECPolicyEntry, err error) {
-	if o.ID != 0 {
-		row, _ = t.ECPolicies().ByID(o.ID)
+func validateECPolicyOp(tree *inode.Tree, edit *op.ECPolicy) (row inode.ECPolicyEntry, err error) {
+	if edit.ID != 0 {
+		row, _ = tree.ECPolicies().ByID(edit.ID)
 		switch {
-		case row.Policy == nil || o.State < dfs.ECDisabled || o.State > dfs.ECRemoved:
-			return row, illegalArgumentError("There is no erasure coding policy %d, or no state %d", o.ID, uint8(o.State))
-		case o.State == dfs.ECRemoved && o.ID < dfs.FirstUserECPolicy:
-			return row, illegalArgumentError("System erasure coding policy %s cannot be removed", row.Policy.Name)
+		case row.Policy == nil || edit.State < dfs.ECDisabled || edit.State > dfs.ECRemoved:
+			return row, illegalArgumentError("There is no erasure coding policy %d, or no state %d",
+				edit.ID, uint8(edit.State))
+		case edit.State == dfs.ECRemoved && edit.ID < dfs.FirstUserECPolicy:
+			return row, illegalArgumentError("System erasure coding policy %s cannot be removed",
+				row.Policy.Name)
 		}
-		return inode.ECPolicyEntry{Policy: row.Policy, State: o.State}, nil
+		return inode.ECPolicyEntry{Policy: row.Policy, State: edit.State}, nil
 	}
-	p, err := buildECPolicy(&o.ECPolicyRecord)
+
+	// An op without an ID adds a policy, unless one with the same name exists.
+	policy, err := buildECPolicy(&edit.ECPolicyRecord)
 	if err != nil {
 		return row, err
 	}
-	if old := t.ECPolicies().ByName([]byte(p.Name)); old != nil {
-		row, _ = t.ECPolicies().ByID(old.ID)
+	if old := tree.ECPolicies().ByName([]byte(policy.Name)); old != nil {
+		row, _ = tree.ECPolicies().ByID(old.ID)
 		return row, nil
 	}
-	p.ID = dfs.FirstUserECPolicy
-	if len(t.ECPolicies()) > 0 {
-		p.ID = max(p.ID, t.ECPolicies()[len(t.ECPolicies())-1].Policy.ID+1)
+
+	policy.ID = dfs.FirstUserECPolicy
+	if len(tree.ECPolicies()) > 0 {
+		policy.ID = max(policy.ID, tree.ECPolicies()[len(tree.ECPolicies())-1].Policy.ID+1)
 	}
-	if p.ID > maxECPolicyID {
-		return row, illegalArgumentError(
-			"Adding erasure coding policy failed because the number of policies stored in the system already reached the threshold, which is %d",
-			maxECPolicyID,
-		)
+	if policy.ID > maxECPolicyID {
+		return row, illegalArgumentError("Adding erasure coding policy failed because the number of "+
+			"policies stored in the system already reached the threshold, which is %d", maxECPolicyID)
 	}
-	return inode.ECPolicyEntry{Policy: p, State: dfs.ECDisabled}, nil
+	return inode.ECPolicyEntry{Policy: policy, State: dfs.ECDisabled}, nil
 }
 
 // applyECPolicyOp adds an erasure coding policy or changes its state, and returns the policy.
-func applyECPolicyOp(t *inode.Tree, o *op.ECPolicy) (any, error) {
-	row, err := validateECPolicyOp(t, o)
+func applyECPolicyOp(tree *inode.Tree, edit *op.ECPolicy) (any, error) {
+	row, err := validateECPolicyOp(tree, edit)
 	if err != nil {
 		return nil, err
 	}
-	t.PutECPolicy(row)
+	tree.PutECPolicy(row)
 	return row.Policy, nil
 }
 
@@ -100,35 +113,31 @@ func applyECPolicyOp(t *inode.Tree, o *op.ECPolicy) (any, error) {
 //
 // HDFS accepts a block size that is not a multiple of the cell size, and its client then hangs at
 // the end of the first block group.
-func validateNewFileRedundancy(t *inode.Tree, o *op.Create) error {
-	if o.ECPolicy == 0 {
-		return validateReplicationFactor(o.Replication)
+func validateNewFileRedundancy(tree *inode.Tree, edit *op.Create) error {
+	if edit.ECPolicy == 0 {
+		return validateReplicationFactor(edit.Replication)
 	}
-	row, _ := t.ECPolicies().ByID(o.ECPolicy)
-	p := row.Policy
-	if p == nil {
-		return illegalArgumentError("There is no erasure coding policy %d", o.ECPolicy)
+
+	row, _ := tree.ECPolicies().ByID(edit.ECPolicy)
+	policy := row.Policy
+	if policy == nil {
+		return illegalArgumentError("There is no erasure coding policy %d", edit.ECPolicy)
 	}
-	switch cell := int64(p.CellSize); {
-	case o.BlockSize < cell:
-		return dfs.Errorf(
-			dfs.Other,
+
+	switch cell := int64(policy.CellSize); {
+	case edit.BlockSize < cell:
+		return dfs.Errorf(dfs.Other,
 			"Specified block size (%d) is less than the cell size (%d) of the erasure coding policy (%s).",
-			o.BlockSize,
-			cell,
-			describeECPolicy(p),
-		)
-	case o.BlockSize%cell != 0:
-		return dfs.Errorf(
-			dfs.Other,
-			"Specified block size (%d) is not a multiple of the cell size (%d) of the erasure coding policy (%s). Set dfs.blocksize to a multiple, such as %d.",
-			o.BlockSize,
-			cell,
-			describeECPolicy(p),
-			o.BlockSize/cell*cell,
-		)
-	case o.BlockSize*int64(p.Data) > inode.MaxBlockLength:
-		return illegalArgumentError("block size %d is too large for %s: a block group holds less than 1 TiB of data", o.BlockSize, p.Name)
+			edit.BlockSize, cell, describeECPolicy(policy))
+	case edit.BlockSize%cell != 0:
+		return dfs.Errorf(dfs.Other,
+			"Specified block size (%d) is not a multiple of the cell size (%d) "+
+				"of the erasure coding policy (%s). Set dfs.blocksize to a multiple, such as %d.",
+			edit.BlockSize, cell, describeECPolicy(policy), edit.BlockSize/cell*cell)
+	case edit.BlockSize*int64(policy.Data) > inode.MaxBlockLength:
+		return illegalArgumentError(
+			"block size %d is too large for %s: a block group holds less than 1 TiB of data",
+			edit.BlockSize, policy.Name)
 	}
 	return nil
 }
@@ -143,23 +152,25 @@ func validateReplicationFactor(replication uint16) error {
 
 // assignNewFileRedundancy returns the replication factor or erasure coding policy to store in a new
 // file's inode. If it is a policy, the policy is marked as used.
-func assignNewFileRedundancy(t *inode.Tree, o *op.Create) inode.Redundancy {
-	if o.ECPolicy == 0 {
-		return o.Replication
+func assignNewFileRedundancy(tree *inode.Tree, edit *op.Create) inode.Redundancy {
+	if edit.ECPolicy == 0 {
+		return edit.Replication
 	}
-	t.MarkECPolicyUsed(o.ECPolicy)
-	return inode.Striped | inode.Redundancy(o.ECPolicy)
+	tree.MarkECPolicyUsed(edit.ECPolicy)
+	return inode.Striped | inode.Redundancy(edit.ECPolicy)
 }
 
 // ecPolicyFromSetXAttrOp returns the erasure coding policy that an xattr op sets, or nil if
 // unknown.
-func ecPolicyFromSetXAttrOp(t *inode.Tree, o *op.SetXAttr) *dfs.ECPolicy {
-	return t.ECPolicies().ByName(inode.ECPolicyNameInXAttrs([]dfs.XAttr{{Space: o.Space, Name: o.Name, Value: o.Value}}))
+func ecPolicyFromSetXAttrOp(tree *inode.Tree, edit *op.SetXAttr) *dfs.ECPolicy {
+	xattrs := []dfs.XAttr{{Space: edit.Space, Name: edit.Name, Value: edit.Value}}
+	return tree.ECPolicies().ByName(inode.ECPolicyNameInXAttrs(xattrs))
 }
 
 // ErrStripedAppend returns the error for an attempt to append to a striped file's last block group.
 func ErrStripedAppend() error {
-	return dfs.Errorf(dfs.Unsupported, "Append on EC file without new block is not supported. Use NEW_BLOCK create flag while appending file.")
+	return dfs.Errorf(dfs.Unsupported, "Append on EC file without new block is not supported. "+
+		"Use NEW_BLOCK create flag while appending file.")
 }
 
 // EffectiveECPolicyName returns the name of the erasure coding policy for new files in a directory,
@@ -168,59 +179,64 @@ func (s *State) EffectiveECPolicyName(dir dfs.InodeID) []byte {
 	if !dir.InSnapshot() {
 		return s.tree.InheritedECPolicyName(s.tree.SlotByID(uint64(dir)))
 	}
-	x, ok := s.history.lookupSnapshotInodeByID(dir)
-	if !ok || x.snapshot == nil {
+
+	ino, ok := s.history.lookupSnapshotInodeByID(dir)
+	if !ok || ino.snapshot == nil {
 		return nil
 	}
-	h := s.history.inheritInSnapshot(x)
-	if h.ecPolicy != nil {
-		return h.ecPolicy
+	inherited := s.history.inheritInSnapshot(ino)
+	if inherited.ecPolicy != nil {
+		return inherited.ecPolicy
 	}
-	return s.tree.InheritedECPolicyName(s.tree.InodeAt(s.tree.SlotByID(h.top)).Parent())
+	return s.tree.InheritedECPolicyName(s.tree.InodeAt(s.tree.SlotByID(inherited.top)).Parent())
 }
 
 // writeECPolicies writes the erasure coding policies as an fsimage section.
 func writeECPolicies(rows inode.ECPolicyTable, emit op.ChunkEmitter) error {
-	k := op.ChunkWriter{Emit: emit}
+	chunks := op.ChunkWriter{Emit: emit}
 	for _, row := range rows {
-		p := row.Policy
-		r := op.ECPolicyRecord{ID: p.ID, State: row.State}
-		if p.ID >= dfs.FirstUserECPolicy {
-			r.Codec = p.Codec
-			r.Data = int64(p.Data)
-			r.Parity = int64(p.Parity)
-			r.CellSize = int64(p.CellSize)
+		policy := row.Policy
+		record := op.ECPolicyRecord{ID: policy.ID, State: row.State}
+		if policy.ID >= dfs.FirstUserECPolicy {
+			record.Codec = policy.Codec
+			record.Data = int64(policy.Data)
+			record.Parity = int64(policy.Parity)
+			record.CellSize = int64(policy.CellSize)
 		}
-		k.Coder.EncodeOrExpectArrayLen(op.ECPolicyFieldCount)
-		r.EncodeOrDecode(&k.Coder)
-		k.EndRecord()
+		chunks.Coder.EncodeOrExpectArrayLen(op.ECPolicyFieldCount)
+		record.EncodeOrDecode(&chunks.Coder)
+		chunks.EndRecord()
 	}
-	k.Flush()
-	return k.Err
+
+	chunks.Flush()
+	return chunks.Err
 }
 
 // decodeECPolicyRecord decodes one erasure coding policy from an fsimage.
 func decodeECPolicyRecord(c *op.Coder) *op.ECPolicyRecord {
-	r := new(op.ECPolicyRecord)
+	record := new(op.ECPolicyRecord)
 	c.EncodeOrExpectArrayLen(op.ECPolicyFieldCount)
-	r.EncodeOrDecode(c)
-	return r
+	record.EncodeOrDecode(c)
+	return record
 }
 
 // loadECPolicyFromImage validates an fsimage's erasure coding policy and adds it to the tree.
-func loadECPolicyFromImage(t *inode.Tree, r *op.ECPolicyRecord) error {
-	p, highest := dfs.SystemECPolicy(r.ID), dfs.ECEnabled
-	if r.ID >= dfs.FirstUserECPolicy && r.ID <= maxECPolicyID && r.State != 0 {
-		p, _ = buildECPolicy(r)
-		if p != nil && t.ECPolicies().ByName([]byte(p.Name)) != nil {
-			p = nil
+func loadECPolicyFromImage(tree *inode.Tree, record *op.ECPolicyRecord) error {
+	policy, highestState := dfs.SystemECPolicy(record.ID), dfs.ECEnabled
+	if record.ID >= dfs.FirstUserECPolicy && record.ID <= maxECPolicyID && record.State != 0 {
+		policy, _ = buildECPolicy(record)
+		if policy != nil && tree.ECPolicies().ByName([]byte(policy.Name)) != nil {
+			policy = nil
 		}
-		highest = dfs.ECRemoved
+		highestState = dfs.ECRemoved
 	}
-	if p == nil || r.State > highest || len(t.ECPolicies()) > 0 && t.ECPolicies()[len(t.ECPolicies())-1].Policy.ID >= r.ID {
-		return inode.CorruptImageError("erasure coding policy %d is invalid, or out of order", r.ID)
+
+	loaded := tree.ECPolicies()
+	isOutOfOrder := len(loaded) > 0 && loaded[len(loaded)-1].Policy.ID >= record.ID
+	if policy == nil || record.State > highestState || isOutOfOrder {
+		return inode.CorruptImageError("erasure coding policy %d is invalid, or out of order", record.ID)
 	}
-	t.PutECPolicy(inode.ECPolicyEntry{Policy: p, State: r.State})
+	tree.PutECPolicy(inode.ECPolicyEntry{Policy: policy, State: record.State})
 	return nil
 }
 

@@ -25,14 +25,14 @@ import (
 // path is used only in messages. Errors are of kind dfs.NotFound or dfs.LeaseExpired, with exactly
 // Hadoop's text because programs compare it.
 func (s *State) checkLease(path string, file dfs.InodeID, holder string) error {
-	i := s.tree.LookupLiveInode(file)
-	if i == 0 {
+	slot := s.tree.LookupLiveInode(file)
+	if slot == 0 {
 		return s.leaseError(dfs.NotFound, "File does not exist: ", path, file, holder)
 	}
 
-	in := s.tree.InodeAt(i)
-	isOpenFile := in.IsFile() && in.HasFlag(inode.FlagOpen)
-	if isOpenFile && (holder == "" || s.tree.LeaseHolder(in) == holder) {
+	node := s.tree.InodeAt(slot)
+	isOpenFile := node.IsFile() && node.HasFlag(inode.FlagOpen)
+	if isOpenFile && (holder == "" || s.tree.LeaseHolder(node) == holder) {
 		return nil
 	}
 
@@ -40,13 +40,14 @@ func (s *State) checkLease(path string, file dfs.InodeID, holder string) error {
 		path = s.ShortPath(file)
 	}
 	switch {
-	case !in.IsFile():
+	case !node.IsFile():
 		return s.leaseError(dfs.LeaseExpired, "INode is not a regular file: ", path, file, holder)
-	case !in.HasFlag(inode.FlagOpen):
+	case !node.HasFlag(inode.FlagOpen):
 		return s.leaseError(dfs.LeaseExpired, "File is not open for writing: ", path, file, holder)
 	default:
-		owner := s.tree.LeaseHolder(in)
-		return s.leaseError(dfs.LeaseExpired, "Client (="+holder+") is not the lease owner (="+owner+": ", path, file, holder)
+		owner := s.tree.LeaseHolder(node)
+		msgPrefix := "Client (=" + holder + ") is not the lease owner (=" + owner + ": "
+		return s.leaseError(dfs.LeaseExpired, msgPrefix, path, file, holder)
 	}
 }
 
@@ -91,119 +92,127 @@ func hasSameIDAndGenStamp(b *inode.Block, want *dfs.Block) bool {
 //	... A (complete)        none          an append with no partial block: add one
 //	none                    none          the first block
 //	anything else                         an error
-func (s *State) validateAddBlockOp(o *op.AddBlock) (a addBlockPlan, err error) {
-	if a.file, err = s.resolveWritableFile(o.File, o.Holder, o.Auth); err != nil {
-		return a, err
+func (s *State) validateAddBlockOp(edit *op.AddBlock) (plan addBlockPlan, err error) {
+	if plan.file, err = s.resolveWritableFile(edit.File, edit.Holder, edit.Auth); err != nil {
+		return plan, err
 	}
 
 	// Leave room for a block group, which skips to an aligned ID and then takes a whole range.
 	counters := s.tree.Counters()
 	outOfIDs := counters.NextBlock > inode.MaxBlockID-2*dfs.MaxBlocksInGroup
 	if outOfIDs || counters.NextGenStamp > inode.MaxGenStamp || !s.tree.HasRoomForBlock() {
-		return a, dfs.Errorf(dfs.Other, "block ids, generation stamps or block table slots are exhausted")
+		return plan, dfs.Errorf(dfs.Other, "block ids, generation stamps or block table slots are exhausted")
 	}
 
-	in := s.tree.InodeAt(a.file)
-	a.last = s.tree.LastBlockRef(a.file)
-	hasPrevious := o.Previous.ID != 0
-	if a.last == 0 {
+	file := s.tree.InodeAt(plan.file)
+	plan.last = s.tree.LastBlockRef(plan.file)
+	hasPrevious := edit.Previous.ID != 0
+	if plan.last == 0 {
 		if !hasPrevious {
-			return a, s.tree.VerifyQuotaForFileGrowth(a.file, s.tree.UnderConstructionBlockQuotaBytes(in))
+			extraBytes := s.tree.UnderConstructionBlockQuotaBytes(file)
+			return plan, s.tree.VerifyQuotaForFileGrowth(plan.file, extraBytes)
 		}
-		return a, s.previousBlockMismatchError(a.file, o, "null")
+		return plan, s.previousBlockMismatchError(plan.file, edit, "null")
 	}
 
-	b := s.tree.BlockAt(a.last)
-	isUnwritten := b.Size() == 0 && b.State() == protocol.BlockUnderConstruction
+	last := s.tree.BlockAt(plan.last)
+	isUnwritten := last.Size() == 0 && last.State() == protocol.BlockUnderConstruction
 	var penultimate *inode.Block
-	if in.BlockOrChildCount() > 1 {
-		penultimate = s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file))
+	if file.BlockOrChildCount() > 1 {
+		penultimate = s.tree.BlockAt(s.tree.PenultimateBlockRef(plan.file))
 	}
 	followsComplete := penultimate != nil && penultimate.State() == protocol.BlockCompleted
 
 	switch {
-	case hasPrevious && hasSameIDAndGenStamp(b, &o.Previous):
+	case hasPrevious && hasSameIDAndGenStamp(last, &edit.Previous):
 		// The usual case: the writer has finished the last block.
-	case !hasPrevious && b.State() == protocol.BlockCompleted:
-		a.last = 0 // the file was reopened, and its last block is full or in a parity group
+	case !hasPrevious && last.State() == protocol.BlockCompleted:
+		plan.last = 0 // the file was reopened, and its last block is full or in a parity group
 	case !hasPrevious && isUnwritten && followsComplete:
 		// A retry of the case above.
-		a.retry = true
-		return a, nil
-	case !hasPrevious && in.BlockOrChildCount() == 1,
-		hasPrevious && penultimate != nil && hasSameIDAndGenStamp(penultimate, &o.Previous):
-		// The writer is one block behind, so it has missed the response that allocated b.
-		if b.Size() != 0 || b.State() == protocol.BlockCompleted {
-			return a, dfs.Errorf(dfs.Other, "Request looked like a retry to allocate block %s but it already contains %d bytes", b.ToDFSBlock(), b.Size())
+		plan.retry = true
+		return plan, nil
+	case !hasPrevious && file.BlockOrChildCount() == 1,
+		hasPrevious && penultimate != nil && hasSameIDAndGenStamp(penultimate, &edit.Previous):
+		// The writer is one block behind: it has missed the response that allocated the last block.
+		if last.Size() != 0 || last.State() == protocol.BlockCompleted {
+			return plan, dfs.Errorf(dfs.Other,
+				"Request looked like a retry to allocate block %s but it already contains %d bytes",
+				last.ToDFSBlock(), last.Size())
 		}
-		a.retry = true
-		return a, nil
+		plan.retry = true
+		return plan, nil
 	default:
-		return a, s.previousBlockMismatchError(a.file, o, b.ToDFSBlock().String())
+		return plan, s.previousBlockMismatchError(plan.file, edit, last.ToDFSBlock().String())
 	}
-	if b.State() == protocol.BlockUnderRecovery {
-		return a, s.underRecoveryError(b)
+	if last.State() == protocol.BlockUnderRecovery {
+		return plan, s.underRecoveryError(last)
 	}
 
 	// The previous block was charged to quotas at full size while it was being written. Now that it
 	// is committed, charge only its actual length.
-	extraBytes := s.tree.UnderConstructionBlockQuotaBytes(in)
-	if b.State() < protocol.BlockCommitted {
-		if !s.tree.IsValidBlockLength(in, o.Previous.Length) {
-			return a, dfs.Errorf(dfs.Other, "block %s has an invalid length %d", o.Previous, o.Previous.Length)
+	extraBytes := s.tree.UnderConstructionBlockQuotaBytes(file)
+	if last.State() < protocol.BlockCommitted {
+		if !s.tree.IsValidBlockLength(file, edit.Previous.Length) {
+			return plan, dfs.Errorf(dfs.Other, "block %s has an invalid length %d",
+				edit.Previous, edit.Previous.Length)
 		}
-		extraBytes = s.tree.BlockBytesIncludingParity(in, o.Previous.Length)
+		extraBytes = s.tree.BlockBytesIncludingParity(file, edit.Previous.Length)
 	}
-	return a, s.tree.VerifyQuotaForFileGrowth(a.file, extraBytes)
+	return plan, s.tree.VerifyQuotaForFileGrowth(plan.file, extraBytes)
 }
 
 func (s *State) underRecoveryError(b *inode.Block) error {
 	return dfs.Errorf(dfs.RecoveryInProgress, "block %s is under recovery", b.ToDFSBlock())
 }
 
-func (s *State) previousBlockMismatchError(fileSlot uint32, o *op.AddBlock, actualLastBlock string) error {
+func (s *State) previousBlockMismatchError(fileSlot uint32, edit *op.AddBlock, actualLast string) error {
 	previous := "null"
-	if o.Previous.ID != 0 {
-		previous = o.Previous.String()
+	if edit.Previous.ID != 0 {
+		previous = edit.Previous.String()
 	}
-	return dfs.Errorf(dfs.Other, "Cannot allocate block in %s: passed 'previous' block %s does not match actual last block in file %s",
-		s.tree.FullPath(fileSlot), previous, actualLastBlock)
+	return dfs.Errorf(dfs.Other,
+		"Cannot allocate block in %s: passed 'previous' block %s does not match actual last block in file %s",
+		s.tree.FullPath(fileSlot), previous, actualLast)
 }
 
 // addBlock commits the last block, completes the one before it, and appends a new one, so only a
 // file's last two blocks are ever incomplete. It returns the completed block in Completed, so that
 // the block manager starts maintaining its replication.
-func (s *State) addBlock(o *op.AddBlock) (any, error) {
-	a, err := s.validateAddBlockOp(o)
+func (s *State) addBlock(edit *op.AddBlock) (any, error) {
+	plan, err := s.validateAddBlockOp(edit)
 	if err != nil {
 		return nil, err
 	}
 
-	r := &op.AddBlockResult{}
-	if a.retry {
-		b := s.tree.BlockAt(a.last)
-		r.Block, r.Retried = b.ToDFSBlock(), true
-		r.Offset = s.tree.InodeAt(a.file).Size() - b.Size()
-		return r, nil
+	result := &op.AddBlockResult{}
+	if plan.retry {
+		b := s.tree.BlockAt(plan.last)
+		result.Block, result.Retried = b.ToDFSBlock(), true
+		result.Offset = s.tree.InodeAt(plan.file).Size() - b.Size()
+		return result, nil
 	}
 
-	e := s.tree.EditInode(a.file, inode.WriterUpdate)
-	if a.last != 0 {
-		if b := s.tree.BlockAt(a.last); b.State() < protocol.BlockCommitted {
-			e.UpdateBlock(a.last, b.GenStamp(), o.Previous.Length, protocol.BlockCommitted)
+	editor := s.tree.EditInode(plan.file, inode.WriterUpdate)
+	if plan.last != 0 {
+		if b := s.tree.BlockAt(plan.last); b.State() < protocol.BlockCommitted {
+			editor.UpdateBlock(plan.last, b.GenStamp(), edit.Previous.Length, protocol.BlockCommitted)
 		}
 	}
-	before := s.tree.PenultimateBlockRef(a.file)
-	if before != 0 && s.tree.BlockAt(before).State() != protocol.BlockCompleted {
-		e.CompleteBlock(before)
-		r.Completed = s.tree.BlockAt(before).ToDFSBlock()
+	penultimate := s.tree.PenultimateBlockRef(plan.file)
+	if penultimate != 0 && s.tree.BlockAt(penultimate).State() != protocol.BlockCompleted {
+		editor.CompleteBlock(penultimate)
+		result.Completed = s.tree.BlockAt(penultimate).ToDFSBlock()
 	}
 
-	r.Offset = s.tree.InodeAt(a.file).Size()
-	r.Block = dfs.Block{ID: s.tree.AllocBlockID(s.tree.InodeAt(a.file)), GenStamp: s.tree.NewGenStamp()}
-	e.AppendBlock(r.Block, protocol.BlockUnderConstruction)
-	e.SetPipeline(r.Block.ID, o.Pipeline)
-	return r, nil
+	result.Offset = s.tree.InodeAt(plan.file).Size()
+	result.Block = dfs.Block{
+		ID:       s.tree.AllocBlockID(s.tree.InodeAt(plan.file)),
+		GenStamp: s.tree.NewGenStamp(),
+	}
+	editor.AppendBlock(result.Block, protocol.BlockUnderConstruction)
+	editor.SetPipeline(result.Block.ID, edit.Pipeline)
+	return result, nil
 }
 
 // abandonBlock drops the last block unless it is committed. A client calls it when it cannot set up
@@ -211,21 +220,24 @@ func (s *State) addBlock(o *op.AddBlock) (any, error) {
 //
 // A block under construction is in no parity group, so no group changes. The result names the
 // block, so that the NameNode can invalidate its replicas.
-func (s *State) abandonBlock(o *op.AbandonBlock) (any, error) {
-	file, err := s.resolveWritableFile(o.File, o.Holder, o.Auth)
+func (s *State) abandonBlock(edit *op.AbandonBlock) (any, error) {
+	file, err := s.resolveWritableFile(edit.File, edit.Holder, edit.Auth)
 	if err != nil {
 		return nil, err
 	}
-	r := &op.BlockChange{File: o.File, Block: o.Block}
+
+	result := &op.BlockChange{File: edit.File, Block: edit.Block}
 	last := s.tree.LastBlockRef(file)
 	if last == 0 {
-		return r, nil
+		return result, nil
 	}
-	if b := s.tree.BlockAt(last); hasSameIDAndGenStamp(b, &o.Block) && b.State() == protocol.BlockUnderConstruction {
-		r.Block, r.Changed = b.ToDFSBlock(), true
+
+	block := s.tree.BlockAt(last)
+	if hasSameIDAndGenStamp(block, &edit.Block) && block.State() == protocol.BlockUnderConstruction {
+		result.Block, result.Changed = block.ToDFSBlock(), true
 		s.removeEmptyLastBlock(s.tree.EditInode(file, inode.WriterUpdate))
 	}
-	return r, nil
+	return result, nil
 }
 
 // validateUpdateBlocksOp validates an update and returns the file and the block to change. A
@@ -236,59 +248,67 @@ func (s *State) abandonBlock(o *op.AbandonBlock) (any, error) {
 //	AddBlock, Append --> UNDER_CONSTRUCTION -- commit --> COMMITTED -- complete --> COMPLETE
 //	                                                          ^
 //	Truncate ----------> UNDER_RECOVERY ---- CommitSync ------+
-func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, blockRef uint32, err error) {
-	if file, err = s.resolveWritableFile(o.File, o.Holder, o.Auth); err != nil {
+func (s *State) validateUpdateBlocksOp(edit *op.UpdateBlocks) (file, blockRef uint32, err error) {
+	if file, err = s.resolveWritableFile(edit.File, edit.Holder, edit.Auth); err != nil {
 		return 0, 0, err
 	}
 
 	last := s.tree.LastBlockRef(file)
-	blockRef = s.tree.LookupBlockRef(o.Block.ID)
+	blockRef = s.tree.LookupBlockRef(edit.Block.ID)
 	if blockRef == 0 || s.tree.FileSlotOfBlock(blockRef) != file {
-		return 0, 0, dfs.Errorf(dfs.Other, "%s does not exist.", o.Block)
+		return 0, 0, dfs.Errorf(dfs.Other, "%s does not exist.", edit.Block)
 	}
-	have := s.tree.BlockAt(blockRef)
-	if !s.tree.IsValidBlockLength(s.tree.InodeAt(file), o.Block.Length) || uint64(o.Block.GenStamp) > inode.MaxGenStamp {
-		return 0, 0, dfs.Errorf(dfs.Other, "block %s has an invalid length %d or generation stamp", o.Block, o.Block.Length)
+	stored := s.tree.BlockAt(blockRef)
+	if !s.tree.IsValidBlockLength(s.tree.InodeAt(file), edit.Block.Length) ||
+		uint64(edit.Block.GenStamp) > inode.MaxGenStamp {
+		return 0, 0, dfs.Errorf(dfs.Other, "block %s has an invalid length %d or generation stamp",
+			edit.Block, edit.Block.Length)
 	}
 
-	switch o.Action {
+	switch edit.Action {
 	case op.BlockLength, op.BlockCommit:
-		if blockRef != last || have.State() == protocol.BlockUnderRecovery {
-			return 0, 0, s.underRecoveryError(have)
+		if blockRef != last || stored.State() == protocol.BlockUnderRecovery {
+			return 0, 0, s.underRecoveryError(stored)
 		}
-		if o.Action == op.BlockCommit && have.GenStamp() != uint64(o.Block.GenStamp) {
-			return 0, 0, dfs.Errorf(dfs.Other, "Commit block with mismatching GS. NN has %s, client submits %s", have.ToDFSBlock(), o.Block)
+		if edit.Action == op.BlockCommit && stored.GenStamp() != uint64(edit.Block.GenStamp) {
+			return 0, 0, dfs.Errorf(dfs.Other,
+				"Commit block with mismatching GS. NN has %s, client submits %s",
+				stored.ToDFSBlock(), edit.Block)
 		}
 	case op.BlockPipeline:
-		if blockRef != last || have.State() != protocol.BlockUnderConstruction {
-			return 0, 0, dfs.Errorf(dfs.Other, "Unexpected BlockUCState: %s is %s but not UNDER_CONSTRUCTION", o.Block, have.State())
+		if blockRef != last || stored.State() != protocol.BlockUnderConstruction {
+			return 0, 0, dfs.Errorf(dfs.Other, "Unexpected BlockUCState: %s is %s but not UNDER_CONSTRUCTION",
+				edit.Block, stored.State())
 		}
-		if uint64(o.Block.GenStamp) <= have.GenStamp() {
-			return 0, 0, dfs.Errorf(dfs.Other, "Update %s but the new block %s does not have a larger generation stamp than the last block %s",
-				have.ToDFSBlock(), o.Block, have.ToDFSBlock())
+		if uint64(edit.Block.GenStamp) <= stored.GenStamp() {
+			return 0, 0, dfs.Errorf(dfs.Other, "Update %s but the new block %s "+
+				"does not have a larger generation stamp than the last block %s",
+				stored.ToDFSBlock(), edit.Block, stored.ToDFSBlock())
 		}
-		if o.Old != 0 && uint64(o.Old) != have.GenStamp() {
+		if edit.Old != 0 && uint64(edit.Old) != stored.GenStamp() {
 			return 0, 0, dfs.Errorf(dfs.Other, "Update %s but the writer expects generation stamp %d",
-				have.ToDFSBlock(), o.Old)
+				stored.ToDFSBlock(), edit.Old)
 		}
-		if o.Block.Length < have.Size() { // a length was logged after the NameNode had prepared o
+		// A length may have been logged after the NameNode had prepared this op.
+		if edit.Block.Length < stored.Size() {
 			return 0, 0, dfs.Errorf(dfs.Conflict, "Update %s (size=%d) to a smaller size block %s (size=%d)",
-				have.ToDFSBlock(), have.Size(), o.Block, o.Block.Length)
+				stored.ToDFSBlock(), stored.Size(), edit.Block, edit.Block.Length)
 		}
-		if uint64(o.Block.GenStamp) >= s.tree.Counters().NextGenStamp {
-			return 0, 0, dfs.Errorf(dfs.Other, "generation stamp of %s was never allocated", o.Block)
+		if uint64(edit.Block.GenStamp) >= s.tree.Counters().NextGenStamp {
+			return 0, 0, dfs.Errorf(dfs.Other, "generation stamp of %s was never allocated", edit.Block)
 		}
 	case op.BlockComplete:
-		if have.State() < protocol.BlockCommitted {
-			return 0, 0, dfs.Errorf(dfs.Other, "block %s is %s and can't be completed", have.ToDFSBlock(), have.State())
+		if stored.State() < protocol.BlockCommitted {
+			return 0, 0, dfs.Errorf(dfs.Other, "block %s is %s and can't be completed",
+				stored.ToDFSBlock(), stored.State())
 		}
 		if blockRef == last {
-			if err := s.rejectIfRecoveringCommittedBlock(file, have); err != nil {
+			if err := s.rejectIfRecoveringCommittedBlock(file, stored); err != nil {
 				return 0, 0, err
 			}
 		}
 	default:
-		return 0, 0, dfs.Errorf(dfs.Other, "unknown block action %d", o.Action)
+		return 0, 0, dfs.Errorf(dfs.Other, "unknown block action %d", edit.Action)
 	}
 	return file, blockRef, nil
 }
@@ -297,46 +317,46 @@ func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, blockRef uint3
 // because fsyncs may arrive out of order.
 //
 // A block group has no length until it is committed, so no reader or snapshot sees a partial one.
-func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
-	file, i, err := s.validateUpdateBlocksOp(o)
+func (s *State) updateBlocks(edit *op.UpdateBlocks) (any, error) {
+	file, blockRef, err := s.validateUpdateBlocksOp(edit)
 	if err != nil {
 		return nil, err
 	}
 
-	b := s.tree.BlockAt(i)
-	was := *b
-	genStamp := b.GenStamp()
-	size := b.Size()
-	state := b.State()
-	switch o.Action {
+	block := s.tree.BlockAt(blockRef)
+	before := *block
+	genStamp := block.GenStamp()
+	size := block.Size()
+	state := block.State()
+	switch edit.Action {
 	case op.BlockLength:
 		if state == protocol.BlockUnderConstruction {
-			size = max(size, o.Block.Length)
+			size = max(size, edit.Block.Length)
 		}
 	case op.BlockPipeline:
-		genStamp, size = uint64(o.Block.GenStamp), o.Block.Length
+		genStamp, size = uint64(edit.Block.GenStamp), edit.Block.Length
 	case op.BlockCommit:
 		if state < protocol.BlockCommitted {
-			size, state = o.Block.Length, protocol.BlockCommitted
+			size, state = edit.Block.Length, protocol.BlockCommitted
 		}
 	case op.BlockComplete:
 		state = protocol.BlockCompleted
 	}
-	if state < protocol.BlockCommitted && o.Block.ID.IsStriped() {
+	if state < protocol.BlockCommitted && edit.Block.ID.IsStriped() {
 		size = 0
 	}
 
-	r := &op.BlockChange{File: o.File}
-	e := s.tree.EditInode(file, inode.WriterUpdate)
-	e.UpdateBlock(i, genStamp, size, state)
-	if o.Action == op.BlockPipeline {
-		e.SetPipeline(o.Block.ID, o.Pipeline)
+	result := &op.BlockChange{File: edit.File}
+	editor := s.tree.EditInode(file, inode.WriterUpdate)
+	editor.UpdateBlock(blockRef, genStamp, size, state)
+	if edit.Action == op.BlockPipeline {
+		editor.SetPipeline(edit.Block.ID, edit.Pipeline)
 	}
 
-	b = s.tree.BlockAt(i)
-	r.Block = b.ToDFSBlock()
-	r.Changed = b.GenStamp() != was.GenStamp() || b.Size() != was.Size()
-	return r, nil
+	block = s.tree.BlockAt(blockRef)
+	result.Block = block.ToDFSBlock()
+	result.Changed = block.GenStamp() != before.GenStamp() || block.Size() != before.Size()
+	return result, nil
 }
 
 // validateCloseOp validates a close and returns the file. isRetry is true for a retry: the file is
@@ -344,12 +364,12 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 //
 // A Hadoop client may abandon its last block and still name it in complete. The file is then closed
 // with its remaining blocks.
-func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err error) {
-	byLeaseRecovery := o.Holder == ""
-	namesLastBlock := o.Last.ID != 0
+func (s *State) validateCloseOp(edit *op.Close) (file uint32, isRetry bool, err error) {
+	byLeaseRecovery := edit.Holder == ""
+	namesLastBlock := edit.Last.ID != 0
 
 	// checkLease finds only live files, but lease recovery also closes those kept for snapshots.
-	kept := s.lookupSnapshotOnlyFile(o.File)
+	kept := s.lookupSnapshotOnlyFile(edit.File)
 	if byLeaseRecovery && kept != 0 && s.tree.InodeAt(kept).HasFlag(inode.FlagOpen) {
 		last := s.tree.LastBlockRef(kept)
 		if last != 0 && s.tree.BlockAt(last).State() >= protocol.BlockCommitted {
@@ -357,22 +377,22 @@ func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err err
 		}
 	}
 
-	if err := s.checkLease("", o.File, o.Holder); err != nil {
-		i := s.tree.LookupLiveInode(o.File)
-		if i == 0 || !s.tree.InodeAt(i).IsFile() || s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
+	if err := s.checkLease("", edit.File, edit.Holder); err != nil {
+		slot := s.tree.LookupLiveInode(edit.File)
+		if slot == 0 || !s.tree.InodeAt(slot).IsFile() || s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
 			return 0, false, err
 		}
 
 		// The file is closed. If this is a retry, an error would make the writer consider it lost.
-		last := s.tree.LastBlockRef(i)
+		last := s.tree.LastBlockRef(slot)
 		bothEmpty := last == 0 && !namesLastBlock
-		sameLastBlock := last != 0 && hasSameIDAndGenStamp(s.tree.BlockAt(last), &o.Last)
+		sameLastBlock := last != 0 && hasSameIDAndGenStamp(s.tree.BlockAt(last), &edit.Last)
 		if bothEmpty || sameLastBlock {
-			return i, true, nil
+			return slot, true, nil
 		}
 		return 0, false, err
 	}
-	if file, err = s.resolveIfStillAuthorized(o.File, o.Auth); err != nil {
+	if file, err = s.resolveIfStillAuthorized(edit.File, edit.Auth); err != nil {
 		return 0, false, err
 	}
 
@@ -381,28 +401,31 @@ func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err err
 		return file, false, nil // the file has no blocks; the writer may have abandoned its only one
 	}
 
-	b := s.tree.BlockAt(last)
-	isCommitted := b.State() >= protocol.BlockCommitted
-	if b.State() == protocol.BlockUnderRecovery {
-		return 0, false, s.underRecoveryError(b)
+	lastBlock := s.tree.BlockAt(last)
+	isCommitted := lastBlock.State() >= protocol.BlockCommitted
+	if lastBlock.State() == protocol.BlockUnderRecovery {
+		return 0, false, s.underRecoveryError(lastBlock)
 	}
 	if byLeaseRecovery && !isCommitted {
 		// Lease recovery saw no block under construction, but a writer has opened one since.
-		return 0, false, dfs.Errorf(dfs.Conflict, "block %s is being written", b.ToDFSBlock())
+		return 0, false, dfs.Errorf(dfs.Conflict, "block %s is being written", lastBlock.ToDFSBlock())
 	}
-	if err := s.rejectIfRecoveringCommittedBlock(file, b); err != nil {
+	if err := s.rejectIfRecoveringCommittedBlock(file, lastBlock); err != nil {
 		return 0, false, err
 	}
 
-	if namesLastBlock && o.Last.ID != b.PublicID() && isCommitted {
+	if namesLastBlock && edit.Last.ID != lastBlock.PublicID() && isCommitted {
 		// The client names a block that it abandoned; the file's last block is already committed.
 		return file, false, nil
 	}
-	if namesLastBlock && !hasSameIDAndGenStamp(b, &o.Last) {
-		return 0, false, dfs.Errorf(dfs.Other, "Commit block with mismatching GS. NN has %s, client submits %s", b.ToDFSBlock(), o.Last)
+	if namesLastBlock && !hasSameIDAndGenStamp(lastBlock, &edit.Last) {
+		return 0, false, dfs.Errorf(dfs.Other,
+			"Commit block with mismatching GS. NN has %s, client submits %s",
+			lastBlock.ToDFSBlock(), edit.Last)
 	}
-	if !s.tree.IsValidBlockLength(s.tree.InodeAt(file), o.Last.Length) {
-		return 0, false, dfs.Errorf(dfs.Other, "block %s has an invalid length %d", o.Last, o.Last.Length)
+	if !s.tree.IsValidBlockLength(s.tree.InodeAt(file), edit.Last.Length) {
+		return 0, false, dfs.Errorf(dfs.Other, "block %s has an invalid length %d",
+			edit.Last, edit.Last.Length)
 	}
 	return file, false, nil
 }
@@ -419,37 +442,37 @@ func (s *State) rejectIfRecoveringCommittedBlock(file uint32, b *inode.Block) er
 }
 
 // closeFile commits the last block and releases the lease. A retry gets the same result.
-func (s *State) closeFile(o *op.Close) (any, error) {
-	file, done, err := s.validateCloseOp(o)
+func (s *State) closeFile(edit *op.Close) (any, error) {
+	file, isRetry, err := s.validateCloseOp(edit)
 	if err != nil {
 		return nil, err
 	}
 
-	r := &op.BlockChange{File: o.File, Changed: !done}
-	if !done {
-		e := s.tree.EditInode(file, inode.WriterUpdate)
-		if last := s.tree.LastBlockRef(file); last != 0 && o.Last.ID != 0 {
+	result := &op.BlockChange{File: edit.File, Changed: !isRetry}
+	if !isRetry {
+		editor := s.tree.EditInode(file, inode.WriterUpdate)
+		if last := s.tree.LastBlockRef(file); last != 0 && edit.Last.ID != 0 {
 			if b := s.tree.BlockAt(last); b.State() < protocol.BlockCommitted {
-				e.UpdateBlock(last, b.GenStamp(), o.Last.Length, protocol.BlockCommitted)
+				editor.UpdateBlock(last, b.GenStamp(), edit.Last.Length, protocol.BlockCommitted)
 			}
 		}
-		s.completeBlocksAndClose(e, o.Time)
-		s.trimDeletedFileAfterClose(file, r)
+		s.completeBlocksAndClose(editor, edit.Time)
+		s.trimDeletedFileAfterClose(file, result)
 	}
 
 	if last := s.tree.LastBlockRef(file); last != 0 {
-		r.Block = s.tree.BlockAt(last).ToDFSBlock()
+		result.Block = s.tree.BlockAt(last).ToDFSBlock()
 	}
-	return r, nil
+	return result, nil
 }
 
 // completeBlocksAndClose marks a file's last two blocks complete, closes it and releases its lease.
 // Earlier blocks are already complete.
-func (s *State) completeBlocksAndClose(e inode.Editor, timeMillis int64) {
-	file := e.Slot()
-	e.CompleteBlock(s.tree.PenultimateBlockRef(file))
-	e.CompleteBlock(s.tree.LastBlockRef(file))
-	e.CloseAndRemoveFromLease()
-	e.SetModTime(timeMillis)
+func (s *State) completeBlocksAndClose(editor inode.Editor, timeMillis int64) {
+	file := editor.Slot()
+	editor.CompleteBlock(s.tree.PenultimateBlockRef(file))
+	editor.CompleteBlock(s.tree.LastBlockRef(file))
+	editor.CloseAndRemoveFromLease()
+	editor.SetModTime(timeMillis)
 	s.events.recordCloseEvent(file)
 }
