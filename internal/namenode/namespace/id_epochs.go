@@ -41,7 +41,10 @@ type epochHistory struct {
 }
 
 func newEpochHistory() epochHistory {
-	return epochHistory{current: Epoch{FirstBlock: uint64(dfs.FirstBlockID), FirstStamp: uint64(dfs.FirstGenStamp)}}
+	return epochHistory{current: Epoch{
+		FirstBlock: uint64(dfs.FirstBlockID),
+		FirstStamp: uint64(dfs.FirstGenStamp),
+	}}
 }
 
 // hashEpoch returns what an epoch's ID ranges contribute to the namespace digest. The result is
@@ -50,20 +53,22 @@ func hashEpoch(e *Epoch) inode.SetHash {
 	if e.Number == 0 && e.EndBlock == 0 {
 		return inode.SetHash{}
 	}
-	return inode.HashRecordForDigest(inode.TagEpoch, e.Number, uint64(e.Began), e.FirstBlock, e.EndBlock, e.FirstStamp, e.EndStamp)
+	return inode.HashRecordForDigest(inode.TagEpoch, e.Number, uint64(e.Began),
+		e.FirstBlock, e.EndBlock, e.FirstStamp, e.EndStamp)
 }
 
 // beginEpoch starts the ID ranges of a new NameNode run, at the block ID and generation stamp in
 // the op or higher. The caller leaves a random gap above the known IDs. Two NameNodes that start
 // from copies of one directory thus issue different IDs, and each can distinguish the other's
 // replicas from those of deleted files.
-func (s *State) beginEpoch(o *op.BeginEpoch) error {
-	if err := s.epochs.validateBeginEpochOp(o); err != nil {
+func (s *State) beginEpoch(edit *op.BeginEpoch) error {
+	if err := s.epochs.validateBeginEpochOp(edit); err != nil {
 		return err
 	}
+
 	before := s.tree.Counters()
-	s.tree.AdvanceIDCounters(o.Block, o.GenStamp)
-	s.epochs.startNextEpoch(o.Number, s.history.txID, before, s.tree.Counters())
+	s.tree.AdvanceIDCounters(edit.Block, edit.GenStamp)
+	s.epochs.startNextEpoch(edit.Number, s.history.txID, before, s.tree.Counters())
 	return nil
 }
 
@@ -75,32 +80,35 @@ func (e *epochHistory) startNextEpoch(epochNumber uint64, txid dfs.TxID, end, fi
 	e.current.EndBlock, e.current.EndStamp = end.NextBlock, end.NextGenStamp
 	e.sum.Add(hashEpoch(&e.current))
 	e.past = append(e.past, e.current)
-	e.current = Epoch{Number: epochNumber, Began: txid, FirstBlock: first.NextBlock, FirstStamp: first.NextGenStamp}
+
+	e.current = Epoch{
+		Number:     epochNumber,
+		Began:      txid,
+		FirstBlock: first.NextBlock,
+		FirstStamp: first.NextGenStamp,
+	}
 	e.sum.Add(hashEpoch(&e.current))
 }
 
 // newEpochHistoryFromList returns an epochHistory of the given epochs. The last one, which must
 // exist, becomes the current epoch.
 func newEpochHistoryFromList(list []Epoch) epochHistory {
-	n := len(list) - 1
-	e := epochHistory{past: list[:n:n], current: list[n]}
+	last := len(list) - 1
+	history := epochHistory{past: list[:last:last], current: list[last]}
 	for i := range list {
-		e.sum.Add(hashEpoch(&list[i]))
+		history.sum.Add(hashEpoch(&list[i]))
 	}
-	return e
+	return history
 }
 
-func (e *epochHistory) validateBeginEpochOp(o *op.BeginEpoch) error {
-	if o.Number <= e.current.Number {
-		return dfs.Errorf(
-			dfs.IllegalState,
-			"start epoch %s does not come after epoch %s",
-			protocol.FormatEpoch(o.Number),
-			protocol.FormatEpoch(e.current.Number),
-		)
+func (e *epochHistory) validateBeginEpochOp(edit *op.BeginEpoch) error {
+	if edit.Number <= e.current.Number {
+		return dfs.Errorf(dfs.IllegalState, "start epoch %s does not come after epoch %s",
+			protocol.FormatEpoch(edit.Number), protocol.FormatEpoch(e.current.Number))
 	}
-	if o.Block > inode.MaxBlockID || o.GenStamp > inode.MaxGenStamp {
-		return dfs.Errorf(dfs.IllegalArgument, "ids are exhausted at block id %d, generation stamp %d", o.Block, o.GenStamp)
+	if edit.Block > inode.MaxBlockID || edit.GenStamp > inode.MaxGenStamp {
+		return dfs.Errorf(dfs.IllegalArgument, "ids are exhausted at block id %d, generation stamp %d",
+			edit.Block, edit.GenStamp)
 	}
 	return nil
 }
@@ -123,14 +131,16 @@ func firstGenStampOfEpoch(e *Epoch) uint64 { return e.FirstStamp }
 
 // isBlockIDIssued reports whether this namespace ever issued the block ID.
 func (s *State) isBlockIDIssued(id dfs.BlockID) bool {
-	e := s.epochs.findEpochOfIssuedID(uint64(id), firstBlockIDOfEpoch)
-	return e != nil && (uint64(id) < e.EndBlock || e.EndBlock == 0 && uint64(id) < s.tree.Counters().NextBlock)
+	epoch := s.epochs.findEpochOfIssuedID(uint64(id), firstBlockIDOfEpoch)
+	return epoch != nil && (uint64(id) < epoch.EndBlock ||
+		(epoch.EndBlock == 0 && uint64(id) < s.tree.Counters().NextBlock))
 }
 
 // IsGenStampIssued reports whether this namespace ever issued the generation stamp.
 func (s *State) IsGenStampIssued(stamp dfs.GenStamp) bool {
-	e := s.epochs.findEpochOfIssuedID(uint64(stamp), firstGenStampOfEpoch)
-	return e != nil && (uint64(stamp) < e.EndStamp || e.EndStamp == 0 && uint64(stamp) < s.tree.Counters().NextGenStamp)
+	epoch := s.epochs.findEpochOfIssuedID(uint64(stamp), firstGenStampOfEpoch)
+	return epoch != nil && (uint64(stamp) < epoch.EndStamp ||
+		(epoch.EndStamp == 0 && uint64(stamp) < s.tree.Counters().NextGenStamp))
 }
 
 // NextIssuedBlockID returns the smallest issued block ID that is at least id, or 0 if none.
@@ -138,6 +148,8 @@ func (s *State) NextIssuedBlockID(id dfs.BlockID) dfs.BlockID {
 	if s.isBlockIDIssued(id) {
 		return id
 	}
+
+	// Find the first later epoch that has issued a block ID.
 	past := s.epochs.past
 	i := sort.Search(len(past), func(i int) bool { return past[i].FirstBlock > uint64(id) })
 	for ; i < len(past); i++ {
@@ -145,6 +157,7 @@ func (s *State) NextIssuedBlockID(id dfs.BlockID) dfs.BlockID {
 			return dfs.BlockID(past[i].FirstBlock)
 		}
 	}
+
 	if first := s.epochs.current.FirstBlock; first > uint64(id) && first < s.tree.Counters().NextBlock {
 		return dfs.BlockID(first)
 	}
@@ -163,15 +176,19 @@ func (s *State) LastTxIDOfEpoch(epochNumber uint64) (last dfs.TxID, known bool) 
 	if s.epochs.current.Number == epochNumber {
 		return 0, true
 	}
+
 	past := s.epochs.past
 	i := sort.Search(len(past), func(i int) bool { return past[i].Number >= epochNumber })
 	next := s.epochs.current
 	if i < len(past) {
 		next = past[i]
 	}
+
+	isInRollbackJump := i > 0 && epochNumber < next.Number &&
+		next.Number-past[i-1].Number == protocol.RollbackEpochJump
 	switch {
-	case i > 0 && epochNumber < next.Number && next.Number-past[i-1].Number == protocol.RollbackEpochJump:
-		return next.Began - 1, true // a rollback has discarded it
+	case isInRollbackJump:
+		return next.Began - 1, true // a rollback has discarded the epoch
 	case i == len(past) || past[i].Number != epochNumber:
 		return 0, false
 	case i+1 < len(past):
@@ -191,15 +208,15 @@ func (e *Epoch) encodeOrDecode(c *op.Coder) {
 }
 
 func (v *CheckpointView) writeEpochs(emit op.ChunkEmitter) error {
-	k := op.ChunkWriter{Emit: emit}
+	chunks := op.ChunkWriter{Emit: emit}
 	for i := range v.epochs.past {
-		v.epochs.past[i].encodeOrDecode(&k.Coder)
-		k.EndRecord()
+		v.epochs.past[i].encodeOrDecode(&chunks.Coder)
+		chunks.EndRecord()
 	}
-	v.epochs.current.encodeOrDecode(&k.Coder)
-	k.EndRecord()
-	k.Flush()
-	return k.Err
+	v.epochs.current.encodeOrDecode(&chunks.Coder)
+	chunks.EndRecord()
+	chunks.Flush()
+	return chunks.Err
 }
 
 // loadEpochs loads the ranges of issued block IDs and generation stamps. Old fsimages have none.
@@ -212,18 +229,28 @@ func (s *State) loadEpochs(src dfs.SectionSource) error {
 	if err != nil || list == nil {
 		return err
 	}
+
+	counters := s.tree.Counters()
 	for i := range list {
-		e, last := &list[i], i == len(list)-1
+		epoch, isLast := &list[i], i == len(list)-1
 		switch {
-		case last != (e.EndBlock == 0), last != (e.EndStamp == 0):
-			return inode.CorruptImageError("epoch %d has the wrong end", e.Number)
-		case !last && (e.EndBlock < e.FirstBlock || e.EndStamp < e.FirstStamp || e.EndBlock > list[i+1].FirstBlock ||
-			e.EndStamp > list[i+1].FirstStamp || e.Number >= list[i+1].Number):
-			return inode.CorruptImageError("epoch %d overlaps the next one", e.Number)
-		case last && (e.FirstBlock > s.tree.Counters().NextBlock || e.FirstStamp > s.tree.Counters().NextGenStamp):
-			return inode.CorruptImageError("epoch %d begins after the counters", e.Number)
+		case isLast != (epoch.EndBlock == 0), isLast != (epoch.EndStamp == 0):
+			return inode.CorruptImageError("epoch %d has the wrong end", epoch.Number)
+		case !isLast && !epoch.endsBefore(&list[i+1]):
+			return inode.CorruptImageError("epoch %d overlaps the next one", epoch.Number)
+		case isLast && (epoch.FirstBlock > counters.NextBlock || epoch.FirstStamp > counters.NextGenStamp):
+			return inode.CorruptImageError("epoch %d begins after the counters", epoch.Number)
 		}
 	}
+
 	s.epochs = newEpochHistoryFromList(list)
 	return nil
+}
+
+// endsBefore reports whether a finished epoch has valid ranges, and precedes next in its number and
+// in both ranges.
+func (e *Epoch) endsBefore(next *Epoch) bool {
+	return e.Number < next.Number &&
+		e.FirstBlock <= e.EndBlock && e.EndBlock <= next.FirstBlock &&
+		e.FirstStamp <= e.EndStamp && e.EndStamp <= next.FirstStamp
 }

@@ -59,8 +59,8 @@ func (s *State) loadImage(src dfs.SectionSource) error {
 		if index < 0 || index >= len(parts) {
 			return inode.CorruptImageError("chunk %d of inodes, but there are only %d", index, len(parts))
 		}
-		p, err := s.tree.DecodeInodeChunk(chunk, index == 0)
-		parts[index] = &p
+		part, err := s.tree.DecodeInodeChunk(chunk, index == 0)
+		parts[index] = &part
 		return err
 	})
 	if err != nil {
@@ -85,11 +85,12 @@ func (s *State) loadImage(src dfs.SectionSource) error {
 	}
 	s.tree.FinishImageLoad()
 
-	if d := s.Digest(); !bytes.Equal(d[:], meta.Digest) {
-		return inode.CorruptImageError("the state's digest is %x and not %x", d, meta.Digest)
+	if digest := s.Digest(); !bytes.Equal(digest[:], meta.Digest) {
+		return inode.CorruptImageError("the state's digest is %x and not %x", digest, meta.Digest)
 	}
 	if uint64(s.tree.NumInodes()) != meta.Inodes || uint64(s.tree.NumBlocks()) != meta.Blocks {
-		return inode.CorruptImageError("%d inodes and %d blocks instead of %d and %d", s.tree.NumInodes(), s.tree.NumBlocks(), meta.Inodes, meta.Blocks)
+		return inode.CorruptImageError("%d inodes and %d blocks instead of %d and %d",
+			s.tree.NumInodes(), s.tree.NumBlocks(), meta.Inodes, meta.Blocks)
 	}
 	return nil
 }
@@ -103,12 +104,12 @@ func (s *State) loadIDCounters(src dfs.SectionSource) (meta Meta, err error) {
 		}
 	}
 
-	seen := 0
+	numRecords := 0
 	err = src.Chunks(SectionMeta, func(chunk []byte) error {
-		seen++
-		c := op.Coder{Data: chunk, Decoding: true}
-		meta.encodeOrDecode(&c)
-		if c.Failed || c.Remaining() > 0 {
+		numRecords++
+		coder := op.Coder{Data: chunk, Decoding: true}
+		meta.encodeOrDecode(&coder)
+		if coder.Failed || coder.Remaining() > 0 {
 			return inode.CorruptImageError("corrupt meta record")
 		}
 		meta.Digest = bytes.Clone(meta.Digest)
@@ -117,8 +118,8 @@ func (s *State) loadIDCounters(src dfs.SectionSource) (meta Meta, err error) {
 	switch {
 	case err != nil:
 		return meta, err
-	case seen != 1:
-		return meta, inode.CorruptImageError("%d meta records", seen)
+	case numRecords != 1:
+		return meta, inode.CorruptImageError("%d meta records", numRecords)
 	case meta.Version > 0 && meta.Version < imageVersion:
 		return meta, feature.TooOldError("the fsimage's format")
 	case meta.Version != imageVersion:
@@ -135,11 +136,11 @@ func (s *State) loadIDCounters(src dfs.SectionSource) (meta Meta, err error) {
 
 // loadStringTable loads the user, group and host names, which inodes refer to by index.
 func (s *State) loadStringTable(src dfs.SectionSource) error {
-	first := true
+	isFirst := true
 	return loadImageSections(src, func(r any) error {
 		text := r.(string)
-		if first {
-			first = false
+		if isFirst {
+			isFirst = false
 			if text != "" {
 				return inode.CorruptImageError("the first string is %q", text)
 			}
@@ -155,7 +156,8 @@ func (s *State) loadSnapshots(src dfs.SectionSource) error {
 }
 
 func (s *State) loadParityGroups(src dfs.SectionSource) error {
-	return loadImageSections(src, func(r any) error { return s.groups.loadParityGroup(r.(*ParityGroupRecord)) }, SectionParityGroups)
+	load := func(r any) error { return s.groups.loadParityGroup(r.(*ParityGroupRecord)) }
+	return loadImageSections(src, load, SectionParityGroups)
 }
 
 // loadRetryCache loads the retry cache. Entries are stored oldest first, in order of expiry.
@@ -187,7 +189,8 @@ func (s *State) loadBlocksAndInodeFeatures(src dfs.SectionSource) error {
 	if err := s.tree.ComputeSubtreeCounts(); err != nil {
 		return err
 	}
-	err := loadImageSections(src, s.tree.LoadFeatureRecord, SectionQuotas, SectionACLs, SectionXAttrs, SectionSettings, SectionAccessEpochs)
+	err := loadImageSections(src, s.tree.LoadFeatureRecord,
+		SectionQuotas, SectionACLs, SectionXAttrs, SectionSettings, SectionAccessEpochs)
 	if err != nil {
 		return err
 	}

@@ -68,112 +68,113 @@ func (r *RetryRecord) encodeOrDecode(c *op.Coder) {
 // record is a string or a pointer to the section's record type, and is valid only until fn returns.
 // The error is either fn's or of kind dfs.Corrupt.
 func DecodeImageSection(name string, chunk []byte, fn func(record any) error) error {
-	c := &op.Coder{Data: chunk, Decoding: true}
+	coder := &op.Coder{Data: chunk, Decoding: true}
 	var readRecord func() any
 	switch name {
 	case SectionMeta:
 		readRecord = func() any {
 			r := new(Meta)
-			r.encodeOrDecode(c)
+			r.encodeOrDecode(coder)
 			return r
 		}
 	case SectionStrings:
 		readRecord = func() any {
 			var s string
-			c.String(&s)
+			coder.String(&s)
 			return s
 		}
 	case SectionTree:
-		c, readRecord = inode.NewInodeRecordReader(chunk)
+		coder, readRecord = inode.NewInodeRecordReader(chunk)
 	case SectionBlocks:
 		readRecord = func() any {
 			r := new(inode.BlocksRecord)
-			r.EncodeOrDecode(c)
+			r.EncodeOrDecode(coder)
 			return r
 		}
 	case SectionWriters:
 		readRecord = func() any {
 			r := new(inode.WriterRecord)
-			r.EncodeOrDecode(c)
+			r.EncodeOrDecode(coder)
 			return r
 		}
 	case SectionRetry:
 		readRecord = func() any {
 			r := new(RetryRecord)
-			r.encodeOrDecode(c)
+			r.encodeOrDecode(coder)
 			return r
 		}
 	case SectionQuotas:
 		readRecord = func() any {
 			r := new(inode.QuotaRecord)
-			r.EncodeOrDecode(c)
+			r.EncodeOrDecode(coder)
 			return r
 		}
 	case SectionACLs:
 		readRecord = func() any {
 			r := new(inode.ACLRecord)
-			r.EncodeOrDecode(c)
+			r.EncodeOrDecode(coder)
 			return r
 		}
 	case SectionXAttrs:
 		readRecord = func() any {
 			r := new(inode.XAttrRecord)
-			r.EncodeOrDecode(c)
+			r.EncodeOrDecode(coder)
 			return r
 		}
 	case SectionSettings:
 		readRecord = func() any {
 			r := new(inode.SettingRecord)
-			r.EncodeOrDecode(c)
+			r.EncodeOrDecode(coder)
 			return r
 		}
 	case SectionTypeQuotas:
 		readRecord = func() any {
 			r := new(inode.TypeQuotaRecord)
-			r.EncodeOrDecode(c)
+			r.EncodeOrDecode(coder)
 			return r
 		}
 	case SectionAccessEpochs:
 		readRecord = func() any {
 			r := new(inode.AccessEpochRecord)
-			r.EncodeOrDecode(c)
+			r.EncodeOrDecode(coder)
 			return r
 		}
 	case SectionEpochs:
 		readRecord = func() any {
 			r := new(Epoch)
-			r.encodeOrDecode(c)
+			r.encodeOrDecode(coder)
 			return r
 		}
 	case SectionUnproven:
 		readRecord = func() any {
 			r := new(UnprovenBlock)
-			r.encodeOrDecode(c)
+			r.encodeOrDecode(coder)
 			return r
 		}
 	case SectionECPolicies:
-		readRecord = func() any { return decodeECPolicyRecord(c) }
+		readRecord = func() any { return decodeECPolicyRecord(coder) }
 	case SectionSnapshots:
-		readRecord = func() any { return ReadSnapshotRecord(c) }
+		readRecord = func() any { return ReadSnapshotRecord(coder) }
 	case SectionParityGroups:
 		readRecord = func() any {
 			r := new(ParityGroupRecord)
-			r.EncodeOrDecode(c)
+			r.EncodeOrDecode(coder)
 			return r
 		}
 	default:
 		return dfs.Errorf(dfs.Corrupt, "namespace: unknown section %q", name)
 	}
-	for c.Remaining() > 0 && !c.Failed {
-		r := readRecord()
-		if c.Failed {
+
+	for coder.Remaining() > 0 && !coder.Failed {
+		record := readRecord()
+		if coder.Failed {
 			break
 		}
-		if err := fn(r); err != nil {
+		if err := fn(record); err != nil {
 			return err
 		}
 	}
-	if c.Failed {
+	if coder.Failed {
 		return dfs.Errorf(dfs.Corrupt, "namespace: corrupt record in section %q", name)
 	}
 	return nil

@@ -24,7 +24,8 @@ const (
 	// Ranges of issued block IDs and generation stamps; may be omitted.
 	SectionEpochs     = "epochs"
 	SectionTypeQuotas = "typequotas" // storage type quotas; omitted if there are none
-	SectionSnapshots  = "snapshots"  // snapshots, restore points and truncates that copy; omitted if unused
+	// Snapshots, restore points and truncates that copy; omitted if unused.
+	SectionSnapshots  = "snapshots"
 	SectionUnproven   = "unproven"   // blocks whose length is unproven; omitted if there are none
 	SectionECPolicies = "ecpolicies" // erasure coding policies; omitted until one is used or changed
 	// Each subtree's latest change of permissions; omitted if there are none.
@@ -63,7 +64,7 @@ type CheckpointView struct {
 // NewCheckpointView returns a copy-on-write view of the namespace, which can be read without a
 // lock. The call needs the write lock and takes about 50 µs. Call ReleaseCheckpointView after use.
 func (s *State) NewCheckpointView() *CheckpointView {
-	n := &CheckpointView{
+	view := &CheckpointView{
 		tree:            s.tree.CopyOnWriteView(),
 		retry:           s.retry.entries.CopyOnWriteView(),
 		groups:          s.groups.copyOnWriteView(),
@@ -76,13 +77,20 @@ func (s *State) NewCheckpointView() *CheckpointView {
 	}
 
 	digest := s.Digest()
-	c := s.tree.Counters()
-	n.meta = Meta{
-		Version: imageVersion, TxID: s.history.txID, NextInode: c.NextInode, NextBlock: c.NextBlock, NextStamp: c.NextGenStamp,
-		AuthEpoch: c.AccessEpoch, Inodes: uint64(s.tree.NumInodes()), Blocks: uint64(s.tree.NumBlocks()),
-		Chunks: n.tree.NumInodeChunks(), Digest: digest[:],
+	counters := s.tree.Counters()
+	view.meta = Meta{
+		Version:   imageVersion,
+		TxID:      s.history.txID,
+		NextInode: counters.NextInode,
+		NextBlock: counters.NextBlock,
+		NextStamp: counters.NextGenStamp,
+		AuthEpoch: counters.AccessEpoch,
+		Inodes:    uint64(s.tree.NumInodes()),
+		Blocks:    uint64(s.tree.NumBlocks()),
+		Chunks:    view.tree.NumInodeChunks(),
+		Digest:    digest[:],
 	}
-	return n
+	return view
 }
 
 // ReleaseCheckpointView releases a view returned by NewCheckpointView. Copy-on-write stops once all
@@ -113,7 +121,9 @@ func (v *CheckpointView) Sections() []dfs.Section {
 			longFiles, err = v.tree.WriteInodes(emit)
 			return err
 		}},
-		{Name: SectionBlocks, Write: func(emit op.ChunkEmitter) error { return v.tree.WriteOverflowBlocks(emit, longFiles) }},
+		{Name: SectionBlocks, Write: func(emit op.ChunkEmitter) error {
+			return v.tree.WriteOverflowBlocks(emit, longFiles)
+		}},
 		{Name: SectionWriters, Write: v.tree.WriteOpenFiles},
 		{Name: SectionRetry, Write: v.writeRetryCache},
 		{Name: SectionQuotas, Write: v.tree.WriteQuotas},
@@ -135,7 +145,8 @@ func (v *CheckpointView) Sections() []dfs.Section {
 		list = append(list, dfs.Section{Name: SectionAccessEpochs, Write: v.tree.WriteAccessEpochs})
 	}
 	if len(v.ec) > 0 {
-		list = append(list, dfs.Section{Name: SectionECPolicies, Write: func(emit op.ChunkEmitter) error { return writeECPolicies(v.ec, emit) }})
+		write := func(emit op.ChunkEmitter) error { return writeECPolicies(v.ec, emit) }
+		list = append(list, dfs.Section{Name: SectionECPolicies, Write: write})
 	}
 	if v.unproven.Len() > 0 {
 		list = append(list, dfs.Section{Name: SectionUnproven, Write: v.writeUnprovenBlocks})
@@ -153,13 +164,20 @@ func (v *CheckpointView) writeMetaSection(emit op.ChunkEmitter) error {
 }
 
 func (v *CheckpointView) writeRetryCache(emit op.ChunkEmitter) error {
-	k := op.ChunkWriter{Emit: emit}
+	chunks := op.ChunkWriter{Emit: emit}
 	for slot := v.firstRetry; slot != 0; slot = v.retry.At(slot).links[listAll].next {
-		e := v.retry.At(slot)
-		rec := RetryRecord{Call: e.callID(), Kind: e.kind, OK: e.ok, Time: e.time, ID: e.id, Extra: e.extra}
-		rec.encodeOrDecode(&k.Coder)
-		k.EndRecord()
+		entry := v.retry.At(slot)
+		record := RetryRecord{
+			Call:  entry.callID(),
+			Kind:  entry.kind,
+			OK:    entry.ok,
+			Time:  entry.time,
+			ID:    entry.id,
+			Extra: entry.extra,
+		}
+		record.encodeOrDecode(&chunks.Coder)
+		chunks.EndRecord()
 	}
-	k.Flush()
-	return k.Err
+	chunks.Flush()
+	return chunks.Err
 }

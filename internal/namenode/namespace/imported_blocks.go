@@ -21,12 +21,12 @@ import (
 // IsImportedGenStamp reports whether an import is not yet finalized, and a block with the
 // generation stamp belongs to it.
 func (s *State) IsImportedGenStamp(stamp dfs.GenStamp) bool {
-	u := s.Upgrade()
-	if !u.Imported {
+	upgrade := s.Upgrade()
+	if !upgrade.Imported {
 		return false
 	}
-	e := s.epochs.findEpochOfIssuedID(uint64(u.NextStamp), firstGenStampOfEpoch)
-	return stamp < u.NextStamp || e != nil && uint64(stamp) < e.EndStamp
+	epoch := s.epochs.findEpochOfIssuedID(uint64(upgrade.NextStamp), firstGenStampOfEpoch)
+	return stamp < upgrade.NextStamp || epoch != nil && uint64(stamp) < epoch.EndStamp
 }
 
 // endsInBlockFromBeforeUpgrade reports whether a rollback would need the last block of a file as it
@@ -38,17 +38,18 @@ func (s *State) endsInBlockFromBeforeUpgrade(slot uint32) bool {
 
 // raiseToImportedReplication returns the given replication factor, or the higher one that a block
 // of an unfinalized import had before a concat moved it to the inode ownerID.
-func (s *State) raiseToImportedReplication(replication uint16, ownerID uint64, b *inode.Block) uint16 {
+func (s *State) raiseToImportedReplication(replication uint16, ownerID uint64, block *inode.Block) uint16 {
 	snap := &s.history.snap
 	sources, ok := snap.claimants.Get(cmp.Or(snap.shadowOwner[ownerID], ownerID))
-	if !ok || !s.IsImportedGenStamp(dfs.GenStamp(b.GenStamp())) {
+	if !ok || !s.IsImportedGenStamp(dfs.GenStamp(block.GenStamp())) {
 		return replication
 	}
+
 	for _, source := range sources {
-		list, _ := snap.versions.Get(source)
-		for k := range list {
-			if uint16(list[k].layout) > replication && slices.Contains(list[k].blocks, b.ID()) {
-				replication = uint16(list[k].layout)
+		versions, _ := snap.versions.Get(source)
+		for i := range versions {
+			if uint16(versions[i].layout) > replication && slices.Contains(versions[i].blocks, block.ID()) {
+				replication = uint16(versions[i].layout)
 			}
 		}
 	}
@@ -66,14 +67,16 @@ func (s *State) recheckConcatenatedBlocks() {
 // newImportedGenStamp issues the first generation stamp of the gap after the import's epoch. If the
 // import is finalized or the gap is used up, it issues an ordinary one, which is higher.
 func (s *State) newImportedGenStamp() dfs.GenStamp {
-	u := s.Upgrade()
-	list := append(slices.Clone(s.epochs.past), s.epochs.current) // a checkpoint may share past
-	next := slices.IndexFunc(list, func(e Epoch) bool { return e.FirstStamp > uint64(u.NextStamp) })
-	if !u.Imported || next < 1 || list[next-1].EndStamp == list[next].FirstStamp {
+	upgrade := s.Upgrade()
+	epochs := append(slices.Clone(s.epochs.past), s.epochs.current) // a checkpoint may share past
+	next := slices.IndexFunc(epochs, func(e Epoch) bool { return e.FirstStamp > uint64(upgrade.NextStamp) })
+	if !upgrade.Imported || next < 1 || epochs[next-1].EndStamp == epochs[next].FirstStamp {
 		return s.tree.NewGenStamp()
 	}
-	stamp := list[next-1].EndStamp
-	list[next-1].EndStamp++
-	s.epochs = newEpochHistoryFromList(list)
+
+	// Extend the import's epoch by one generation stamp.
+	stamp := epochs[next-1].EndStamp
+	epochs[next-1].EndStamp++
+	s.epochs = newEpochHistoryFromList(epochs)
 	return dfs.GenStamp(stamp)
 }

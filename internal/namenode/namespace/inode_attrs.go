@@ -9,147 +9,168 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-func (s *State) validateSetAttrOp(o *op.SetAttr) (uint32, error) {
-	i, err := s.resolveIfStillAuthorized(o.Target, o.Auth)
+func (s *State) validateSetAttrOp(edit *op.SetAttr) (uint32, error) {
+	slot, err := s.resolveIfStillAuthorized(edit.Target, edit.Auth)
 	if err != nil {
 		return 0, err
 	}
-	in := s.tree.InodeAt(i)
+
+	node := s.tree.InodeAt(slot)
 	switch {
-	case o.Mask&op.AttrModTime != 0 && (o.ModTime < 0 || o.ModTime > inode.MaxTime),
-		o.Mask&op.AttrAccessTime != 0 && (o.AccessTime < 0 || o.AccessTime > inode.MaxTime):
-		return 0, dfs.Errorf(dfs.IllegalArgument, "time is out of range: mtime %d, atime %d", o.ModTime, o.AccessTime)
-	case o.Mask&op.AttrOwner != 0 && !s.tree.HasRoomForString(o.Owner) || o.Mask&op.AttrGroup != 0 && !s.tree.HasRoomForString(o.Group):
+	case edit.Mask&op.AttrModTime != 0 && (edit.ModTime < 0 || edit.ModTime > inode.MaxTime),
+		edit.Mask&op.AttrAccessTime != 0 && (edit.AccessTime < 0 || edit.AccessTime > inode.MaxTime):
+		return 0, dfs.Errorf(dfs.IllegalArgument, "time is out of range: mtime %d, atime %d",
+			edit.ModTime, edit.AccessTime)
+	case edit.Mask&op.AttrOwner != 0 && !s.tree.HasRoomForString(edit.Owner),
+		edit.Mask&op.AttrGroup != 0 && !s.tree.HasRoomForString(edit.Group):
 		return 0, dfs.Errorf(dfs.Other, "too many different user and group names")
-	case o.Mask&(op.AttrNSQuota|op.AttrDSQuota|op.AttrTypeQuota) != 0 && !in.IsDir():
-		path := s.tree.FullPath(i)
+	case edit.Mask&(op.AttrNSQuota|op.AttrDSQuota|op.AttrTypeQuota) != 0 && !node.IsDir():
+		path := s.tree.FullPath(slot)
 		return 0, &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
-	case validateStorageTypeQuota(o) != nil:
-		return 0, validateStorageTypeQuota(o)
-	case o.Mask&op.AttrReplication != 0 && o.Replication&inode.Striped != 0:
-		return 0, validateReplicationFactor(o.Replication)
+	case validateStorageTypeQuota(edit) != nil:
+		return 0, validateStorageTypeQuota(edit)
+	case edit.Mask&op.AttrReplication != 0 && edit.Replication&inode.Striped != 0:
+		return 0, validateReplicationFactor(edit.Replication)
 	// Of all attribute changes, only raising the replication can exceed a space quota.
-	case o.Mask&op.AttrReplication != 0 && in.IsFile() && !in.IsStriped() && o.Replication > in.Replication():
-		g := inode.QuotaDelta{DS: s.tree.SpaceConsumed(i) / max(int64(in.Replication()), 1) * int64(o.Replication-in.Replication())}
+	case edit.Mask&op.AttrReplication != 0 && node.IsFile() && !node.IsStriped() &&
+		edit.Replication > node.Replication():
+		bytesPerReplica := s.tree.SpaceConsumed(slot) / max(int64(node.Replication()), 1)
+		growth := inode.QuotaDelta{DS: bytesPerReplica * int64(edit.Replication-node.Replication())}
 		if s.tree.HasStorageTypeQuotas() {
-			inode.AddFileStorageTypeUsage(&g.Types, s.tree.InheritedStoragePolicy(i), s.tree.FileBytesPerReplica(i), o.Replication)
-			inode.AddFileStorageTypeUsage(&g.Types, s.tree.InheritedStoragePolicy(i), -s.tree.FileBytesPerReplica(i), in.Replication())
+			inode.AddFileStorageTypeUsage(&growth.Types, s.tree.InheritedStoragePolicy(slot),
+				s.tree.FileBytesPerReplica(slot), edit.Replication)
+			inode.AddFileStorageTypeUsage(&growth.Types, s.tree.InheritedStoragePolicy(slot),
+				-s.tree.FileBytesPerReplica(slot), node.Replication())
 		}
-		return i, s.tree.VerifyQuota(in.Parent(), g, 0)
+		return slot, s.tree.VerifyQuota(node.Parent(), growth, 0)
 	}
-	return i, nil
+	return slot, nil
 }
 
 // setAttr changes the attributes and quotas of an inode.
-func (s *State) setAttr(o *op.SetAttr) (any, error) {
-	i, err := s.validateSetAttrOp(o)
+func (s *State) setAttr(edit *op.SetAttr) (any, error) {
+	slot, err := s.validateSetAttrOp(edit)
 	if err != nil {
 		return nil, err
 	}
-	r := &op.SetAttrResult{OK: true}
-	e := s.tree.EditInode(i, inode.Update)
-	s.setNonQuotaAttrs(e, o, r)
-	if o.Mask&op.AttrSaveOldQuota != 0 {
-		s.history.saveQuotasBeforeChange(uint64(o.Target))
+
+	result := &op.SetAttrResult{OK: true}
+	editor := s.tree.EditInode(slot, inode.Update)
+	s.setNonQuotaAttrs(editor, edit, result)
+	if edit.Mask&op.AttrSaveOldQuota != 0 {
+		s.history.saveQuotasBeforeChange(uint64(edit.Target))
 	}
-	if o.Mask&(op.AttrNSQuota|op.AttrDSQuota|op.AttrTypeQuota) != 0 {
-		s.setQuota(e, o)
+	if edit.Mask&(op.AttrNSQuota|op.AttrDSQuota|op.AttrTypeQuota) != 0 {
+		s.setQuota(editor, edit)
 	}
-	s.events.recordMetadataEvents(i, o, r.OK)
-	return r, nil
+
+	s.events.recordMetadataEvents(slot, edit, result.OK)
+	return result, nil
 }
 
-func (s *State) setNonQuotaAttrs(e inode.Editor, o *op.SetAttr, r *op.SetAttrResult) {
-	in := s.tree.InodeAt(e.Slot())
-	old := s.tree.InodeMetadata(in)
-	m := old
+func (s *State) setNonQuotaAttrs(editor inode.Editor, edit *op.SetAttr, result *op.SetAttrResult) {
+	node := s.tree.InodeAt(editor.Slot())
+	old := s.tree.InodeMetadata(node)
+	updated := old
+
 	// HDFS returns false for directories and striped files, which have no replication factor.
-	if o.Mask&op.AttrReplication != 0 {
-		if in.IsFile() && !in.IsStriped() {
-			r.OldReplication = in.Replication()
-			m.Layout = m.Layout&^0xffff | uint64(o.Replication)
+	if edit.Mask&op.AttrReplication != 0 {
+		if node.IsFile() && !node.IsStriped() {
+			result.OldReplication = node.Replication()
+			updated.Layout = updated.Layout&^0xffff | uint64(edit.Replication)
 		} else {
-			r.OK = false
+			result.OK = false
 		}
 	}
-	if o.Mask&op.AttrMode != 0 {
-		m.Mode = o.Mode & dfs.ModeMask
+	if edit.Mask&op.AttrMode != 0 {
+		updated.Mode = edit.Mode & dfs.ModeMask
 	}
-	if o.Mask&op.AttrOwner != 0 {
-		m.Owner = o.Owner
+	if edit.Mask&op.AttrOwner != 0 {
+		updated.Owner = edit.Owner
 	}
-	if o.Mask&op.AttrGroup != 0 {
-		m.Group = o.Group
+	if edit.Mask&op.AttrGroup != 0 {
+		updated.Group = edit.Group
 	}
-	if o.Mask&op.AttrModTime != 0 {
-		m.ModTime = o.ModTime
+	if edit.Mask&op.AttrModTime != 0 {
+		updated.ModTime = edit.ModTime
 	}
-	if o.Mask&op.AttrAccessTime != 0 {
-		m.AccessTime = o.AccessTime
+	if edit.Mask&op.AttrAccessTime != 0 {
+		updated.AccessTime = edit.AccessTime
 	}
-	if o.Mask&op.AttrPolicy != 0 {
-		m.Policy = o.Policy
-		s.markPolicyRetained(e, false)
+	if edit.Mask&op.AttrPolicy != 0 {
+		updated.Policy = edit.Policy
+		s.markPolicyRetained(editor, false)
 	}
-	if in.IsDir() && (m.Mode != old.Mode || m.Owner != old.Owner || m.Group != old.Group) {
-		s.tree.RecordAccessChange(e.Slot())
+
+	accessChanged := updated.Mode != old.Mode || updated.Owner != old.Owner || updated.Group != old.Group
+	if node.IsDir() && accessChanged {
+		s.tree.RecordAccessChange(editor.Slot())
 	}
-	e.SetMetadata(m)
-	if m.Owner != old.Owner {
-		s.tree.RecordOwnerChange(e.Slot())
+	editor.SetMetadata(updated)
+	if updated.Owner != old.Owner {
+		s.tree.RecordOwnerChange(editor.Slot())
 	}
 }
 
 // setQuota sets or removes the directory quotas that the SetAttr op selects.
-func (s *State) setQuota(e inode.Editor, o *op.SetAttr) {
-	limits := s.history.currentQuotas(uint64(o.Target))
-	if o.Mask&op.AttrTypeQuota != 0 {
-		limits.types[inode.StorageTypeQuotaIndex(dfs.StorageType(o.QuotaType))] = max(o.DSQuota, -1)
-		e.SetStorageTypeQuotas(limits.types)
+func (s *State) setQuota(editor inode.Editor, edit *op.SetAttr) {
+	limits := s.history.currentQuotas(uint64(edit.Target))
+	if edit.Mask&op.AttrTypeQuota != 0 {
+		limits.types[inode.StorageTypeQuotaIndex(dfs.StorageType(edit.QuotaType))] = max(edit.DSQuota, -1)
+		editor.SetStorageTypeQuotas(limits.types)
 		return
 	}
-	if o.Mask&op.AttrNSQuota != 0 {
-		limits.ns = max(o.NSQuota, -1)
+
+	if edit.Mask&op.AttrNSQuota != 0 {
+		limits.ns = max(edit.NSQuota, -1)
 	}
-	if o.Mask&op.AttrDSQuota != 0 {
-		limits.ds = max(o.DSQuota, -1)
+	if edit.Mask&op.AttrDSQuota != 0 {
+		limits.ds = max(edit.DSQuota, -1)
 	}
-	e.SetQuota(limits.ns, limits.ds)
+	editor.SetQuota(limits.ns, limits.ds)
 }
 
 // validateStorageTypeQuota rejects an op that sets a quota for an unsupported storage type, or that
 // sets a storage type quota together with another quota.
-func validateStorageTypeQuota(o *op.SetAttr) error {
-	switch t := dfs.StorageType(o.QuotaType); {
-	case o.Mask&op.AttrTypeQuota == 0 && o.Mask&(op.AttrNSQuota|op.AttrDSQuota) != 0 && t != 0,
-		o.Mask&op.AttrTypeQuota != 0 && o.Mask&(op.AttrNSQuota|op.AttrDSQuota) != 0:
+func validateStorageTypeQuota(edit *op.SetAttr) error {
+	storageType := dfs.StorageType(edit.QuotaType)
+	setsTypeQuota := edit.Mask&op.AttrTypeQuota != 0
+	setsOtherQuota := edit.Mask&(op.AttrNSQuota|op.AttrDSQuota) != 0
+
+	switch {
+	case setsOtherQuota && (setsTypeQuota || storageType != 0):
 		return dfs.Errorf(dfs.Unsupported, "a quota by storage type cannot be set together with other quotas")
-	case o.Mask&op.AttrTypeQuota != 0 && !t.SupportsQuota():
-		return dfs.Errorf(dfs.IllegalArgument, "Don't support Quota for storage type : %s", t)
+	case setsTypeQuota && !storageType.SupportsQuota():
+		return dfs.Errorf(dfs.IllegalArgument, "Don't support Quota for storage type : %s", storageType)
 	}
 	return nil
 }
 
-func (s *State) validateSetXAttrOp(o *op.SetXAttr) (uint32, error) {
-	i, err := s.resolveIfStillAuthorized(o.Target, o.Auth)
+func (s *State) validateSetXAttrOp(edit *op.SetXAttr) (uint32, error) {
+	slot, err := s.resolveIfStillAuthorized(edit.Target, edit.Auth)
 	if err != nil {
 		return 0, err
 	}
-	_, found := findXAttr(s.XAttrs(o.Target), o.Space, o.Name)
+
+	_, found := findXAttr(s.XAttrs(edit.Target), edit.Space, edit.Name)
 	switch {
-	case o.Flags&op.XAttrStriped != 0 && ecPolicyFromSetXAttrOp(&s.tree, o) == nil:
-		return 0, dfs.Errorf(dfs.IllegalArgument, "attribute %s names no erasure coding policy", o.Name)
-	case o.Flags&op.XAttrRemove != 0 && !found:
+	case edit.Flags&op.XAttrStriped != 0 && ecPolicyFromSetXAttrOp(&s.tree, edit) == nil:
+		return 0, dfs.Errorf(dfs.IllegalArgument, "attribute %s names no erasure coding policy", edit.Name)
+	case edit.Flags&op.XAttrRemove != 0 && !found:
 		return 0, dfs.Errorf(dfs.NoXAttr, "No matching attributes found for remove operation")
-	case o.Flags&op.XAttrRemove != 0:
-	case o.Flags&op.XAttrZone != 0 && o.Flags&op.XAttrRequireEmptyDir != 0 && s.tree.InodeAt(i).BlockOrChildCount() > 0:
+	case edit.Flags&op.XAttrRemove != 0:
+		// The remaining checks concern only an xattr that is being set.
+	case edit.Flags&op.XAttrZone != 0 && edit.Flags&op.XAttrRequireEmptyDir != 0 &&
+		s.tree.InodeAt(slot).BlockOrChildCount() > 0:
 		return 0, dfs.Errorf(dfs.Other, "Attempt to create an encryption zone for a non-empty directory.")
-	case found && o.Flags&op.XAttrReplace == 0:
-		return 0, dfs.Errorf(dfs.Other, "XAttr: %s already exists. The REPLACE flag must be specified.", o.Name)
-	case !found && o.Flags&op.XAttrCreate == 0:
-		return 0, dfs.Errorf(dfs.Other, "XAttr: %s does not exist. The CREATE flag must be specified.", o.Name)
+	case found && edit.Flags&op.XAttrReplace == 0:
+		return 0, dfs.Errorf(dfs.Other,
+			"XAttr: %s already exists. The REPLACE flag must be specified.", edit.Name)
+	case !found && edit.Flags&op.XAttrCreate == 0:
+		return 0, dfs.Errorf(dfs.Other,
+			"XAttr: %s does not exist. The CREATE flag must be specified.", edit.Name)
 	}
-	return i, nil
+	return slot, nil
 }
 
 // findXAttr returns the index at which an xattr is, or would be inserted, in a list sorted by
@@ -163,35 +184,42 @@ func findXAttr(list []dfs.XAttr, space dfs.XAttrNamespace, name string) (int, bo
 	})
 }
 
-func (s *State) setXAttr(o *op.SetXAttr) error {
-	i, err := s.validateSetXAttrOp(o)
+func (s *State) setXAttr(edit *op.SetXAttr) error {
+	slot, err := s.validateSetXAttrOp(edit)
 	if err != nil {
 		return err
 	}
-	if o.Space == dfs.XAttrSystem && o.Name == RetainedPolicyXAttr && o.Flags&op.XAttrRemove != 0 {
-		s.setRetainedPolicy(s.tree.EditInode(i, inode.Update), dfs.PolicyUnspecified)
+
+	if edit.Space == dfs.XAttrSystem && edit.Name == RetainedPolicyXAttr && edit.Flags&op.XAttrRemove != 0 {
+		s.setRetainedPolicy(s.tree.EditInode(slot, inode.Update), dfs.PolicyUnspecified)
 		return nil
 	}
-	list := slices.Clone(s.XAttrs(o.Target))
-	at, found := findXAttr(list, o.Space, o.Name)
+
+	list := slices.Clone(s.XAttrs(edit.Target))
+	at, found := findXAttr(list, edit.Space, edit.Name)
 	// Copy the xattr's name and value, which point into the reused edit record.
-	x := dfs.XAttr{Space: o.Space, Name: string(append([]byte(nil), o.Name...)), Value: append([]byte{}, o.Value...)}
+	xattr := dfs.XAttr{
+		Space: edit.Space,
+		Name:  string(append([]byte(nil), edit.Name...)),
+		Value: append([]byte{}, edit.Value...),
+	}
 	switch {
-	case o.Flags&op.XAttrRemove != 0:
+	case edit.Flags&op.XAttrRemove != 0:
 		list = slices.Delete(list, at, at+1)
 	case found:
-		list[at] = x
+		list[at] = xattr
 	default:
-		list = slices.Insert(list, at, x)
+		list = slices.Insert(list, at, xattr)
 	}
-	s.tree.EditInode(i, inode.Update).PutXAttrs(list)
-	if o.Flags&op.XAttrZone != 0 {
-		s.tree.RegisterEncryptionZone(uint64(o.Target))
+
+	s.tree.EditInode(slot, inode.Update).PutXAttrs(list)
+	if edit.Flags&op.XAttrZone != 0 {
+		s.tree.RegisterEncryptionZone(uint64(edit.Target))
 	}
-	if o.Flags&op.XAttrStriped != 0 {
-		s.tree.MarkECPolicyUsed(ecPolicyFromSetXAttrOp(&s.tree, o).ID)
+	if edit.Flags&op.XAttrStriped != 0 {
+		s.tree.MarkECPolicyUsed(ecPolicyFromSetXAttrOp(&s.tree, edit).ID)
 	}
-	s.events.recordXAttrEvent(i, o)
+	s.events.recordXAttrEvent(slot, edit)
 	return nil
 }
 
@@ -203,31 +231,36 @@ func (s *State) ForEachInodeWithXAttr(space dfs.XAttrNamespace, name string, fn 
 	})
 }
 
-func (s *State) validateSetACLOp(o *op.SetACL) (uint32, error) {
-	i, err := s.resolveIfStillAuthorized(o.Target, o.Auth)
+func (s *State) validateSetACLOp(edit *op.SetACL) (uint32, error) {
+	slot, err := s.resolveIfStillAuthorized(edit.Target, edit.Auth)
 	if err != nil {
 		return 0, err
 	}
-	if in := s.tree.InodeAt(i); !in.IsDir() && slices.ContainsFunc(o.Entries, func(e dfs.ACLEntry) bool { return e.Scope == dfs.ACLDefault }) {
-		return 0, dfs.Errorf(dfs.ACL, "Invalid ACL: only directories may have a default ACL. Path: %s", s.tree.FullPath(i))
+
+	isDefault := func(entry dfs.ACLEntry) bool { return entry.Scope == dfs.ACLDefault }
+	if !s.tree.InodeAt(slot).IsDir() && slices.ContainsFunc(edit.Entries, isDefault) {
+		return 0, dfs.Errorf(dfs.ACL, "Invalid ACL: only directories may have a default ACL. Path: %s",
+			s.tree.FullPath(slot))
 	}
-	return i, nil
+	return slot, nil
 }
 
 // setACL replaces an inode's ACL. It also sets the mode, whose group bits hold the ACL's mask.
-func (s *State) setACL(o *op.SetACL) error {
-	i, err := s.validateSetACLOp(o)
+func (s *State) setACL(edit *op.SetACL) error {
+	slot, err := s.validateSetACLOp(edit)
 	if err != nil {
 		return err
 	}
-	m := s.tree.InodeMetadata(s.tree.InodeAt(i))
-	m.Mode = o.Mode
-	e := s.tree.EditInode(i, inode.Update)
-	e.SetMetadata(m)
-	e.PutACL(o.Entries)
-	if s.tree.InodeAt(i).IsDir() {
-		s.tree.RecordAccessChange(i)
+
+	metadata := s.tree.InodeMetadata(s.tree.InodeAt(slot))
+	metadata.Mode = edit.Mode
+	editor := s.tree.EditInode(slot, inode.Update)
+	editor.SetMetadata(metadata)
+	editor.PutACL(edit.Entries)
+
+	if s.tree.InodeAt(slot).IsDir() {
+		s.tree.RecordAccessChange(slot)
 	}
-	s.events.recordACLEvent(i, o)
+	s.events.recordACLEvent(slot, edit)
 	return nil
 }

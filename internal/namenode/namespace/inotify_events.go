@@ -56,6 +56,7 @@ func DecodeEvents(rec []byte) ([]protocol.Event, error) {
 	if len(rec) == 0 {
 		return nil, nil
 	}
+
 	c := op.Coder{Data: append([]byte(nil), rec...), Decoding: true}
 	var events []protocol.Event
 	encodeOrDecodeEvents(&c, &events)
@@ -85,98 +86,124 @@ func (l *eventLog) recordCreateEvent(slot uint32, overwrite bool) {
 	if !l.enabled {
 		return
 	}
-	in := l.tree.InodeAt(slot)
-	e := protocol.Event{Kind: protocol.EventCreate, Path: l.tree.FullPath(slot), Time: in.ModTime(), Type: in.Type(), Mode: in.Perm(),
-		Owner: l.tree.OwnerName(in), Group: l.tree.GroupName(in), Overwrite: overwrite}
-	if in.IsFile() {
-		e.Replication = in.Replication()
-		e.BlockSize = in.BlockSize()
-		e.ErasureCoded = in.IsStriped()
+
+	node := l.tree.InodeAt(slot)
+	event := protocol.Event{
+		Kind:      protocol.EventCreate,
+		Path:      l.tree.FullPath(slot),
+		Time:      node.ModTime(),
+		Type:      node.Type(),
+		Mode:      node.Perm(),
+		Owner:     l.tree.OwnerName(node),
+		Group:     l.tree.GroupName(node),
+		Overwrite: overwrite,
 	}
-	l.recordEvent(e)
+	if node.IsFile() {
+		event.Replication = node.Replication()
+		event.BlockSize = node.BlockSize()
+		event.ErasureCoded = node.IsStriped()
+	}
+	l.recordEvent(event)
 }
 
 func (l *eventLog) recordCloseEvent(slot uint32) {
 	if l.enabled {
-		in := l.tree.InodeAt(slot)
-		l.recordEvent(protocol.Event{Kind: protocol.EventClose, Path: l.tree.FullPath(slot), Size: in.Size(), Time: in.ModTime()})
+		node := l.tree.InodeAt(slot)
+		l.recordEvent(protocol.Event{
+			Kind: protocol.EventClose,
+			Path: l.tree.FullPath(slot),
+			Size: node.Size(),
+			Time: node.ModTime(),
+		})
 	}
 }
 
 // recordUnlinkEvent records that a file or subtree is about to be deleted, or consumed by a concat.
 func (l *eventLog) recordUnlinkEvent(slot uint32, timeMillis int64) {
 	if l.enabled {
-		l.recordEvent(protocol.Event{Kind: protocol.EventUnlink, Path: l.tree.FullPath(slot), Time: timeMillis})
+		l.recordEvent(protocol.Event{
+			Kind: protocol.EventUnlink,
+			Path: l.tree.FullPath(slot),
+			Time: timeMillis,
+		})
 	}
 }
 
 // recordMetadataEvents records an inotify event for each changed attribute that HDFS reports.
-func (l *eventLog) recordMetadataEvents(slot uint32, o *op.SetAttr, isFile bool) {
+func (l *eventLog) recordMetadataEvents(slot uint32, edit *op.SetAttr, isFile bool) {
 	if !l.enabled {
 		return
 	}
+
 	path := l.tree.FullPath(slot)
-	record := func(e protocol.Event) {
-		e.Kind, e.Path = protocol.EventMetadata, path
-		l.recordEvent(e)
+	record := func(event protocol.Event) {
+		event.Kind, event.Path = protocol.EventMetadata, path
+		l.recordEvent(event)
 	}
-	if o.Mask&(op.AttrModTime|op.AttrAccessTime) != 0 {
-		e := protocol.Event{Meta: protocol.MetaTimes, ModTime: -1, AccessTime: -1}
-		if o.Mask&op.AttrModTime != 0 {
-			e.ModTime = o.ModTime
+
+	if edit.Mask&(op.AttrModTime|op.AttrAccessTime) != 0 {
+		event := protocol.Event{Meta: protocol.MetaTimes, ModTime: -1, AccessTime: -1}
+		if edit.Mask&op.AttrModTime != 0 {
+			event.ModTime = edit.ModTime
 		}
-		if o.Mask&op.AttrAccessTime != 0 {
-			e.AccessTime = o.AccessTime
+		if edit.Mask&op.AttrAccessTime != 0 {
+			event.AccessTime = edit.AccessTime
 		}
-		record(e)
+		record(event)
 	}
-	if o.Mask&op.AttrReplication != 0 && isFile {
-		record(protocol.Event{Meta: protocol.MetaReplication, Replication: o.Replication})
+	if edit.Mask&op.AttrReplication != 0 && isFile {
+		record(protocol.Event{Meta: protocol.MetaReplication, Replication: edit.Replication})
 	}
-	if o.Mask&(op.AttrOwner|op.AttrGroup) != 0 {
-		e := protocol.Event{Meta: protocol.MetaOwner}
-		if o.Mask&op.AttrOwner != 0 {
-			e.Owner = o.Owner
+	if edit.Mask&(op.AttrOwner|op.AttrGroup) != 0 {
+		event := protocol.Event{Meta: protocol.MetaOwner}
+		if edit.Mask&op.AttrOwner != 0 {
+			event.Owner = edit.Owner
 		}
-		if o.Mask&op.AttrGroup != 0 {
-			e.Group = o.Group
+		if edit.Mask&op.AttrGroup != 0 {
+			event.Group = edit.Group
 		}
-		record(e)
+		record(event)
 	}
-	if o.Mask&op.AttrMode != 0 {
-		record(protocol.Event{Meta: protocol.MetaPermission, Mode: o.Mode})
+	if edit.Mask&op.AttrMode != 0 {
+		record(protocol.Event{Meta: protocol.MetaPermission, Mode: edit.Mode})
 	}
 }
 
 // recordACLEvent records an inotify event with an inode's full new ACL, empty if it was removed.
-func (l *eventLog) recordACLEvent(slot uint32, o *op.SetACL) {
+func (l *eventLog) recordACLEvent(slot uint32, edit *op.SetACL) {
 	if !l.enabled {
 		return
 	}
-	e := protocol.Event{Kind: protocol.EventMetadata, Meta: protocol.MetaACL, Path: l.tree.FullPath(slot)}
-	if len(o.Entries) > 0 {
-		e.ACL = protocol.ExpandACLWithMode(o.Mode, o.Entries)
+
+	event := protocol.Event{Kind: protocol.EventMetadata, Meta: protocol.MetaACL, Path: l.tree.FullPath(slot)}
+	if len(edit.Entries) > 0 {
+		event.ACL = protocol.ExpandACLWithMode(edit.Mode, edit.Entries)
 	}
-	l.recordEvent(e)
+	l.recordEvent(event)
 }
 
 // recordXAttrEvent records that an extended attribute was set or removed.
-func (l *eventLog) recordXAttrEvent(slot uint32, o *op.SetXAttr) {
+func (l *eventLog) recordXAttrEvent(slot uint32, edit *op.SetXAttr) {
 	if l.enabled {
-		l.recordEvent(protocol.Event{Kind: protocol.EventMetadata, Meta: protocol.MetaXAttr, Path: l.tree.FullPath(slot), Removed: o.Flags&op.XAttrRemove != 0,
-			XAttr: dfs.XAttr{Space: o.Space, Name: o.Name, Value: o.Value}})
+		l.recordEvent(protocol.Event{
+			Kind:    protocol.EventMetadata,
+			Meta:    protocol.MetaXAttr,
+			Path:    l.tree.FullPath(slot),
+			Removed: edit.Flags&op.XAttrRemove != 0,
+			XAttr:   dfs.XAttr{Space: edit.Space, Name: edit.Name, Value: edit.Value},
+		})
 	}
 }
 
 // encodeOrDecodeEvents encodes or decodes inotify events, each as an array that starts with its
 // kind and path. Events are stored on disk, so adding a field requires a new event kind.
-func encodeOrDecodeEvents(c *op.Coder, p *[]protocol.Event) {
-	n := c.EncodeOrDecodeArrayLen(len(*p))
+func encodeOrDecodeEvents(c *op.Coder, events *[]protocol.Event) {
+	n := c.EncodeOrDecodeArrayLen(len(*events))
 	if c.Decoding {
-		*p = make([]protocol.Event, n)
+		*events = make([]protocol.Event, n)
 	}
 	for i := 0; i < n && !c.Failed; i++ {
-		encodeOrDecodeEvent(c, &(*p)[i])
+		encodeOrDecodeEvent(c, &(*events)[i])
 	}
 }
 
@@ -192,64 +219,69 @@ var eventFieldCounts = [...]int{
 	protocol.EventTruncate: 2,
 }
 
-func encodeOrDecodeEvent(c *op.Coder, e *protocol.Event) {
-	n := 0
+func encodeOrDecodeEvent(c *op.Coder, event *protocol.Event) {
+	numFields := 0
 	if !c.Decoding {
-		n = 2 + eventFieldCounts[e.Kind]
+		numFields = 2 + eventFieldCounts[event.Kind]
 	}
-	n = c.EncodeOrDecodeArrayLen(n)
-	op.EncodeOrDecodeUint(c, &e.Kind)
-	if int(e.Kind) >= len(eventFieldCounts) || n != 2+eventFieldCounts[e.Kind] {
+	numFields = c.EncodeOrDecodeArrayLen(numFields)
+	op.EncodeOrDecodeUint(c, &event.Kind)
+	if int(event.Kind) >= len(eventFieldCounts) || numFields != 2+eventFieldCounts[event.Kind] {
 		c.MarkInputInvalid()
 		return
 	}
-	c.String(&e.Path)
-	switch e.Kind {
+	c.String(&event.Path)
+
+	switch event.Kind {
 	case protocol.EventCreate:
-		op.EncodeOrDecodeInt(c, &e.Time)
-		op.EncodeOrDecodeUint(c, &e.Type)
-		c.String(&e.Owner)
-		c.String(&e.Group)
-		op.EncodeOrDecodeUint(c, &e.Mode)
-		r := e.Replication
-		if e.ErasureCoded {
-			r = inode.Striped
+		op.EncodeOrDecodeInt(c, &event.Time)
+		op.EncodeOrDecodeUint(c, &event.Type)
+		c.String(&event.Owner)
+		c.String(&event.Group)
+		op.EncodeOrDecodeUint(c, &event.Mode)
+		redundancy := event.Replication
+		if event.ErasureCoded {
+			redundancy = inode.Striped
 		}
-		op.EncodeOrDecodeUint(c, &r)
-		e.Replication, e.ErasureCoded = inode.ReplicationFactor(r), r&inode.Striped != 0
-		op.EncodeOrDecodeInt(c, &e.BlockSize)
-		c.EncodeOrDecodeBool(&e.Overwrite)
+		op.EncodeOrDecodeUint(c, &redundancy)
+		event.Replication = inode.ReplicationFactor(redundancy)
+		event.ErasureCoded = redundancy&inode.Striped != 0
+		op.EncodeOrDecodeInt(c, &event.BlockSize)
+		c.EncodeOrDecodeBool(&event.Overwrite)
 	case protocol.EventClose, protocol.EventTruncate:
-		op.EncodeOrDecodeInt(c, &e.Size)
-		op.EncodeOrDecodeInt(c, &e.Time)
+		op.EncodeOrDecodeInt(c, &event.Size)
+		op.EncodeOrDecodeInt(c, &event.Time)
 	case protocol.EventAppend:
-		c.EncodeOrDecodeBool(&e.NewBlock)
+		c.EncodeOrDecodeBool(&event.NewBlock)
 	case protocol.EventRename:
-		c.String(&e.Dst)
-		op.EncodeOrDecodeInt(c, &e.Time)
+		c.String(&event.Dst)
+		op.EncodeOrDecodeInt(c, &event.Time)
 	case protocol.EventUnlink:
-		op.EncodeOrDecodeInt(c, &e.Time)
+		op.EncodeOrDecodeInt(c, &event.Time)
 	case protocol.EventMetadata:
-		encodeOrDecodeMetadataEvent(c, e)
+		encodeOrDecodeMetadataEvent(c, event)
 	}
 }
 
-func encodeOrDecodeMetadataEvent(c *op.Coder, e *protocol.Event) {
-	op.EncodeOrDecodeUint(c, &e.Meta)
-	op.EncodeOrDecodeInt(c, &e.ModTime)
-	op.EncodeOrDecodeInt(c, &e.AccessTime)
-	op.EncodeOrDecodeUint(c, &e.Replication)
-	c.String(&e.Owner)
-	c.String(&e.Group)
-	op.EncodeOrDecodeUint(c, &e.Mode)
-	op.EncodeOrDecodeACL(c, &e.ACL)
-	list := []dfs.XAttr{e.XAttr}
-	if e.Meta != protocol.MetaXAttr {
+func encodeOrDecodeMetadataEvent(c *op.Coder, event *protocol.Event) {
+	op.EncodeOrDecodeUint(c, &event.Meta)
+	op.EncodeOrDecodeInt(c, &event.ModTime)
+	op.EncodeOrDecodeInt(c, &event.AccessTime)
+	op.EncodeOrDecodeUint(c, &event.Replication)
+	c.String(&event.Owner)
+	c.String(&event.Group)
+	op.EncodeOrDecodeUint(c, &event.Mode)
+	op.EncodeOrDecodeACL(c, &event.ACL)
+
+	// The xattr is stored as a list, which is empty in other kinds of metadata events.
+	list := []dfs.XAttr{event.XAttr}
+	if event.Meta != protocol.MetaXAttr {
 		list = nil
 	}
 	op.EncodeOrDecodeXAttrs(c, &list)
 	if len(list) == 1 {
-		e.XAttr = list[0]
+		event.XAttr = list[0]
 	}
-	c.EncodeOrDecodeBool(&e.Removed)
+
+	c.EncodeOrDecodeBool(&event.Removed)
 }

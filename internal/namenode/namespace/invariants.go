@@ -15,19 +15,26 @@ import (
 // Everything stored redundantly for speed belongs here: the digest, subtree counters, quotas,
 // indexes, circular lists and reference counts.
 func (s *State) CheckInvariants() error {
-	k := invariantChecker{s: s, sum: s.tree.IncrementalDigest()}
-	checkGroups := func() error { return s.groups.checkInvariants(&k.sum) }
-	for _, check := range []func() error{s.tree.CheckInvariants, k.checkSnapshots, k.checkRetryCache, checkGroups} {
+	checker := invariantChecker{s: s, sum: s.tree.IncrementalDigest()}
+	checkGroups := func() error { return s.groups.checkInvariants(&checker.sum) }
+	checks := []func() error{
+		s.tree.CheckInvariants,
+		checker.checkSnapshots,
+		checker.checkRetryCache,
+		checkGroups,
+	}
+	for _, check := range checks {
 		if err := check(); err != nil {
 			return fmt.Errorf("namespace: %w", err)
 		}
 	}
-	k.addEpochsToDigest()
+
+	checker.addEpochsToDigest()
 	for _, u := range s.unproven.byID.Values() {
-		k.sum.Add(u.digestHash())
+		checker.sum.Add(u.digestHash())
 	}
-	if k.sum.ToDigest() != s.Digest() {
-		return fmt.Errorf("namespace: digest is %x, recomputed %x", s.Digest(), k.sum.ToDigest())
+	if checker.sum.ToDigest() != s.Digest() {
+		return fmt.Errorf("namespace: digest is %x, recomputed %x", s.Digest(), checker.sum.ToDigest())
 	}
 	return nil
 }
@@ -40,14 +47,15 @@ type invariantChecker struct {
 }
 
 func (ic *invariantChecker) checkRetryCache() error {
-	c, age := &ic.s.retry, int64(0)
-	for slot := c.all.first; slot != 0; slot = c.entries.At(slot).links[listAll].next {
-		e := c.entries.At(slot)
-		ic.sum.Add(e.digestHash())
-		age += c.interval(e.links[listAll].prev, slot)
+	cache, age := &ic.s.retry, int64(0)
+	for slot := cache.all.first; slot != 0; slot = cache.entries.At(slot).links[listAll].next {
+		entry := cache.entries.At(slot)
+		ic.sum.Add(entry.digestHash())
+		age += cache.interval(entry.links[listAll].prev, slot)
 	}
-	if age != c.age {
-		return fmt.Errorf("the oldest retry cache entry is %d ms old, counted %d", age, c.age)
+
+	if age != cache.age {
+		return fmt.Errorf("the oldest retry cache entry is %d ms old, counted %d", age, cache.age)
 	}
 	return nil
 }
@@ -64,46 +72,55 @@ func (ic *invariantChecker) addEpochsToDigest() {
 // checkSnapshots adds the snapshot records to the recomputed digest, and checks their indexes and
 // the deleted inodes that are kept for snapshots.
 func (ic *invariantChecker) checkSnapshots() (err error) {
-	p := &ic.s.history.snap
-	ic.sum.Add(hashSnapshotCounters(p.lastNumber, p.sweepCursor))
-	flagged := map[uint64]bool{}
-	err = ic.checkSnapshottableDirs(flagged)
-	deleting := 0
-	p.snapshots.Scan(func(_ uint64, m *snapshotEntry) bool {
-		ic.sum.Add(hashSnapshot(m))
-		if m.deleted {
-			deleting++
+	tables := &ic.s.history.snap
+	ic.sum.Add(hashSnapshotCounters(tables.lastNumber, tables.sweepCursor))
+	wantSnapshotFlag := map[uint64]bool{}
+	err = ic.checkSnapshottableDirs(wantSnapshotFlag)
+
+	numDeleting := 0
+	tables.snapshots.Scan(func(_ uint64, snapshot *snapshotEntry) bool {
+		ic.sum.Add(hashSnapshot(snapshot))
+		if snapshot.deleted {
+			numDeleting++
 		}
 		return true
 	})
-	versions := 0
-	p.versions.Scan(func(id uint64, list []inodeVersion) bool {
-		flagged[id] = true
+
+	numVersions := 0
+	tables.versions.Scan(func(id uint64, list []inodeVersion) bool {
+		wantSnapshotFlag[id] = true
 		for i := range list {
-			v := &list[i]
-			versions++
-			ic.sum.Add(hashInodeVersion(id, v))
-			_, end := p.versionEnds.Get(versionEnd{until: v.until, id: id})
-			_, link := p.childLinks.Get(snapshotDirEntry{dir: v.parent, name: v.name, id: id})
-			if m, _ := p.snapshots.Get(v.until); !end || !link || m == nil || id >= m.nextInodeID || i > 0 && list[i-1].until >= v.until {
-				err = fmt.Errorf("inode %d has an invalid version for snapshot %d", id, v.until)
+			version := &list[i]
+			numVersions++
+			ic.sum.Add(hashInodeVersion(id, version))
+
+			_, hasEnd := tables.versionEnds.Get(versionEnd{until: version.until, id: id})
+			link := snapshotDirEntry{dir: version.parent, name: version.name, id: id}
+			_, hasLink := tables.childLinks.Get(link)
+			snapshot, _ := tables.snapshots.Get(version.until)
+			isInSnapshot := snapshot != nil && id < snapshot.nextInodeID
+			isInOrder := i == 0 || list[i-1].until < version.until
+			if !hasEnd || !hasLink || !isInSnapshot || !isInOrder {
+				err = fmt.Errorf("inode %d has an invalid version for snapshot %d", id, version.until)
 			}
 		}
 		return err == nil
 	})
-	p.moved.Scan(func(id, since uint64) bool {
-		flagged[id] = true
+
+	tables.moved.Scan(func(id, since uint64) bool {
+		wantSnapshotFlag[id] = true
 		ic.sum.Add(inode.HashRecordForDigest(inode.TagMoved, id, since, 0, 0, 0, 0))
 		return true
 	})
-	if err == nil && len(p.byName) != p.snapshots.Len()-deleting {
-		err = fmt.Errorf("%d snapshots have %d names", p.snapshots.Len()-deleting, len(p.byName))
+
+	if err == nil && len(tables.byName) != tables.snapshots.Len()-numDeleting {
+		err = fmt.Errorf("%d snapshots have %d names", tables.snapshots.Len()-numDeleting, len(tables.byName))
 	}
-	if err == nil && (deleting != p.deleting.Len() || versions != p.versionEnds.Len()) {
+	if err == nil && (numDeleting != tables.deleting.Len() || numVersions != tables.versionEnds.Len()) {
 		err = errors.New("the numbers of snapshots or versions do not match their counters")
 	}
 	if err == nil {
-		err = ic.checkRetainedInodes(flagged)
+		err = ic.checkRetainedInodes(wantSnapshotFlag)
 	}
 	return err
 }
@@ -111,22 +128,30 @@ func (ic *invariantChecker) checkSnapshots() (err error) {
 // checkSnapshottableDirs verifies the records of the snapshottable directories, hashes them into
 // the recomputed namespace digest, and adds their inode IDs to wantSnapshotFlag.
 func (ic *invariantChecker) checkSnapshottableDirs(wantSnapshotFlag map[uint64]bool) (err error) {
-	p, subtreeCounts := &ic.s.history.snap, map[uint64]snapshottableCount{}
-	p.dirs.Scan(func(id uint64, r snapshottableDir) bool {
+	tables, subtreeCounts := &ic.s.history.snap, map[uint64]snapshottableCount{}
+	tables.dirs.Scan(func(id uint64, dir snapshottableDir) bool {
 		wantSnapshotFlag[id] = true
-		for i := ic.s.tree.SlotByID(id); i != 0; i = ic.s.tree.InodeAt(i).Parent() {
-			n, up := r.snapshottableDirCounts(), ic.s.tree.InodeAt(i).ID()
-			subtreeCounts[up] = snapshottableCount{all: subtreeCounts[up].all + n.all, withSnapshots: subtreeCounts[up].withSnapshots + n.withSnapshots}
+		for slot := ic.s.tree.SlotByID(id); slot != 0; slot = ic.s.tree.InodeAt(slot).Parent() {
+			counts, ancestor := dir.snapshottableDirCounts(), ic.s.tree.InodeAt(slot).ID()
+			subtreeCounts[ancestor] = snapshottableCount{
+				all:           subtreeCounts[ancestor].all + counts.all,
+				withSnapshots: subtreeCounts[ancestor].withSnapshots + counts.withSnapshots,
+			}
 		}
-		ic.sum.Add(hashSnapshottableDir(id, r))
-		for _, n := range r.snapshots {
-			if m, _ := p.snapshots.Get(n); m == nil || m.root != id || p.numberByIDPrefix[m.idPrefix] != n {
-				err = fmt.Errorf("directory %d lists snapshot %d, which belongs to another directory", id, n)
+
+		ic.sum.Add(hashSnapshottableDir(id, dir))
+		for _, number := range dir.snapshots {
+			snapshot, _ := tables.snapshots.Get(number)
+			if snapshot == nil || snapshot.root != id ||
+				tables.numberByIDPrefix[snapshot.idPrefix] != number {
+				err = fmt.Errorf("directory %d lists snapshot %d, which belongs to another directory",
+					id, number)
 			}
 		}
 		return err == nil
 	})
-	if err == nil && !maps.Equal(subtreeCounts, p.subtreeCounts) {
+
+	if err == nil && !maps.Equal(subtreeCounts, tables.subtreeCounts) {
 		err = errors.New("the number of snapshottable descendants of a directory does not match its counter")
 	}
 	return err
@@ -134,18 +159,20 @@ func (ic *invariantChecker) checkSnapshottableDirs(wantSnapshotFlag map[uint64]b
 
 // checkRetainedInodes checks that a deleted inode is kept if and only if a snapshot needs it.
 func (ic *invariantChecker) checkRetainedInodes(wantSnapshotFlag map[uint64]bool) (err error) {
-	s, p := ic.s, &ic.s.history.snap
+	s, tables := ic.s, &ic.s.history.snap
+
 	shadows := map[uint64]bool{}
-	p.shadowFiles.Scan(func(file, rest uint64) bool {
-		shadows[rest] = true
-		ic.sum.Add(inode.HashRecordForDigest(inode.TagShadowFile, file, rest, 0, 0, 0, 0))
+	tables.shadowFiles.Scan(func(file, shadow uint64) bool {
+		shadows[shadow] = true
+		ic.sum.Add(inode.HashRecordForDigest(inode.TagShadowFile, file, shadow, 0, 0, 0, 0))
 		return true
 	})
-	p.claimants.Scan(func(file uint64, claimants []uint64) bool {
-		for _, h := range claimants {
-			ic.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, file, h, 0, 0, 0, 0))
-			if s.tree.SlotByID(file) == 0 || s.tree.SlotByID(h) == 0 || !p.claims[h][file] {
-				err = fmt.Errorf("inode %d has a claimant %d that does not exist", file, h)
+	tables.claimants.Scan(func(file uint64, claimants []uint64) bool {
+		for _, claimant := range claimants {
+			ic.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, file, claimant, 0, 0, 0, 0))
+			if s.tree.SlotByID(file) == 0 || s.tree.SlotByID(claimant) == 0 ||
+				!tables.claims[claimant][file] {
+				err = fmt.Errorf("inode %d has a claimant %d that does not exist", file, claimant)
 			}
 		}
 		return err == nil
@@ -153,18 +180,20 @@ func (ic *invariantChecker) checkRetainedInodes(wantSnapshotFlag map[uint64]bool
 	if err != nil {
 		return err
 	}
-	p.pruning.Scan(func(id uint64, after string) bool {
+
+	tables.pruning.Scan(func(id uint64, after string) bool {
 		ic.sum.Add(inode.HashRecordForDigest(inode.TagPruning, id, inode.HashString(after), 0, 0, 0, 0))
 		return true
 	})
-	p.truncateSources.Scan(func(file, source uint64) bool {
+	tables.truncateSources.Scan(func(file, source uint64) bool {
 		ic.sum.Add(inode.HashRecordForDigest(inode.TagTruncateSource, file, source, 0, 0, 0, 0))
 		return true
 	})
-	p.window.deletedAt.Scan(func(id, at uint64) bool {
+	tables.window.deletedAt.Scan(func(id, at uint64) bool {
 		ic.sum.Add(inode.HashRecordForDigest(inode.TagWindowDelete, id, at, 0, 0, 0, 0))
-		_, ok := p.window.deletesByTxID.Get(versionEnd{until: at, id: id})
-		if !ok || id < sealedKeyBit && !s.tree.InodeAt(s.tree.SlotByID(id)).HasFlag(inode.FlagDetached) {
+		_, ok := tables.window.deletesByTxID.Get(versionEnd{until: at, id: id})
+		isInode := id < sealedKeyBit
+		if !ok || (isInode && !s.tree.InodeAt(s.tree.SlotByID(id)).HasFlag(inode.FlagDetached)) {
 			err = fmt.Errorf("inode %d is marked as deleted but is still in the tree", id)
 		}
 		return err == nil
@@ -172,17 +201,21 @@ func (ic *invariantChecker) checkRetainedInodes(wantSnapshotFlag map[uint64]bool
 	if err != nil {
 		return err
 	}
-	for i := range s.tree.AllInodeSlots() {
-		in := s.tree.InodeAt(i)
-		if in.HasFlag(inode.FlagSnapshot) != wantSnapshotFlag[in.ID()] {
-			return fmt.Errorf("inode %d: its snapshot flag is wrong", in.ID())
+
+	for slot := range s.tree.AllInodeSlots() {
+		node := s.tree.InodeAt(slot)
+		if node.HasFlag(inode.FlagSnapshot) != wantSnapshotFlag[node.ID()] {
+			return fmt.Errorf("inode %d: its snapshot flag is wrong", node.ID())
 		}
-		if !in.IsDeletedButRetained() {
+		if !node.IsDeletedButRetained() {
 			continue
 		}
-		_, inWindow := p.window.deletedAt.Get(in.ID())
-		if _, ok := p.versions.Get(in.ID()); !inWindow && ok == shadows[in.ID()] {
-			return fmt.Errorf("inode %d is retained for no snapshot", in.ID())
+
+		// Outside the history window, a retained inode either has versions or is a shadow file.
+		_, inWindow := tables.window.deletedAt.Get(node.ID())
+		_, hasVersions := tables.versions.Get(node.ID())
+		if !inWindow && hasVersions == shadows[node.ID()] {
+			return fmt.Errorf("inode %d is retained for no snapshot", node.ID())
 		}
 	}
 	return err

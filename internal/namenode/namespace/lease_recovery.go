@@ -16,17 +16,17 @@ import (
 )
 
 // checkBeginRecovery validates the start of a lease recovery and returns the file's inode slot.
-func (s *State) checkBeginRecovery(o *op.BeginRecovery) (uint32, error) {
+func (s *State) checkBeginRecovery(edit *op.BeginRecovery) (uint32, error) {
 	if s.tree.Counters().NextGenStamp > inode.MaxGenStamp {
 		return 0, dfs.Errorf(dfs.Other, "generation stamps are exhausted")
 	}
-	return s.checkReassignLease(&op.ReassignLease{File: o.File, OldHolder: o.OldHolder})
+	return s.checkReassignLease(&op.ReassignLease{File: edit.File, OldHolder: edit.OldHolder})
 }
 
 // beginRecovery fences the writer, whose later calls fail with LeaseExpired, and returns the new
 // recovery ID.
-func (s *State) beginRecovery(o *op.BeginRecovery) (any, error) {
-	file, err := s.checkBeginRecovery(o)
+func (s *State) beginRecovery(edit *op.BeginRecovery) (any, error) {
+	file, err := s.checkBeginRecovery(edit)
 	if err != nil {
 		return nil, err
 	}
@@ -39,9 +39,9 @@ func (s *State) beginRecovery(o *op.BeginRecovery) (any, error) {
 		id = s.tree.NewGenStamp()
 	}
 
-	e := s.tree.EditInode(file, inode.Unversioned)
-	e.ReassignLease(RecoveryHolder)
-	e.SetRecoveryID(id)
+	editor := s.tree.EditInode(file, inode.Unversioned)
+	editor.ReassignLease(RecoveryHolder)
+	editor.SetRecoveryID(id)
 	return id, nil
 }
 
@@ -49,8 +49,9 @@ func (s *State) beginRecovery(o *op.BeginRecovery) (any, error) {
 // b. The first recovery of a truncate gets its ID from the truncate, and not from BeginRecovery.
 func (s *State) checkRecoveryIsCurrent(file *inode.Inode, b *inode.Block, id dfs.GenStamp) error {
 	latest := s.tree.RecoveryID(file)
-	truncates := latest == 0 && b.State() == protocol.BlockUnderRecovery && uint64(id) >= b.GenStamp()
-	if id == latest || truncates {
+	isFirstOfTruncate := latest == 0 && b.State() == protocol.BlockUnderRecovery &&
+		uint64(id) >= b.GenStamp()
+	if id == latest || isFirstOfTruncate {
 		return nil
 	}
 	return dfs.Errorf(dfs.Other, "recovery %d of %s is not the most recent one", id, b.ToDFSBlock())
@@ -69,8 +70,8 @@ type UnprovenBlock struct {
 	// Awaited lists the members that have missed the recovery. It is empty if they are unknown, or
 	// once the length is accepted.
 	Awaited []blockrecovery.Member
-	// Accepted is set once no member is awaited. The record then only protects a longer replica that
-	// returns after all, as from a disk that was thought lost.
+	// Accepted is set once no member is awaited. The record then only protects a longer replica
+	// that returns after all, as from a disk that was thought lost.
 	Accepted bool
 }
 
@@ -118,38 +119,41 @@ func newUnprovenBlocks() unprovenBlocks {
 	}
 }
 
-func (t *unprovenBlocks) put(u UnprovenBlock) {
-	t.remove(u.ID)
-	u.Awaited = inode.ClonePipeline(u.Awaited)
-	t.byID.Set(u.ID, u)
-	t.byFile[u.File] = append(t.byFile[u.File], u.ID)
-	t.sum.Add(u.digestHash())
+func (t *unprovenBlocks) put(record UnprovenBlock) {
+	t.remove(record.ID)
+	record.Awaited = inode.ClonePipeline(record.Awaited)
+	t.byID.Set(record.ID, record)
+	t.byFile[record.File] = append(t.byFile[record.File], record.ID)
+	t.sum.Add(record.digestHash())
 }
 
 func (t *unprovenBlocks) remove(id dfs.BlockID) {
-	u, ok := t.byID.Delete(id)
+	record, ok := t.byID.Delete(id)
 	if !ok {
 		return
 	}
-	t.sum.Sub(u.digestHash())
-	t.byFile[u.File] = slices.DeleteFunc(t.byFile[u.File], func(b dfs.BlockID) bool { return b == id })
-	if len(t.byFile[u.File]) == 0 {
-		delete(t.byFile, u.File)
+
+	t.sum.Sub(record.digestHash())
+	isRemoved := func(other dfs.BlockID) bool { return other == id }
+	t.byFile[record.File] = slices.DeleteFunc(t.byFile[record.File], isRemoved)
+	if len(t.byFile[record.File]) == 0 {
+		delete(t.byFile, record.File)
 	}
 }
 
-func (t *unprovenBlocks) acceptLength(o *op.AcceptLength) {
-	if o.Recovery == 0 {
-		t.remove(o.Block)
-	} else if u, ok := t.byID.Get(o.Block); ok && u.RecoveryID == o.Recovery {
+func (t *unprovenBlocks) acceptLength(edit *op.AcceptLength) {
+	if edit.Recovery == 0 {
+		t.remove(edit.Block)
+	} else if u, ok := t.byID.Get(edit.Block); ok && u.RecoveryID == edit.Recovery {
 		u.Awaited, u.Accepted = nil, true
 		t.put(u)
 	}
 }
 
 // wasOpenAtUpgradeRollback reports whether b is under construction, with a generation stamp from
-// before the last rollback of an upgrade. The discarded edits may include an unproven recovery of b.
-// Copies of its result then stand in for the members' own replicas, so their agreement is no proof.
+// before the last rollback of an upgrade. The discarded edits may include an unproven recovery of
+// b. Copies of its result then stand in for the members' own replicas, so their agreement is no
+// proof.
 func (s *State) wasOpenAtUpgradeRollback(b *inode.Block) bool {
 	_, rolledBack := s.EndedUpgrades()
 	if rolledBack == 0 || s.FeatureLevel() < feature.RollbackRecoveries {
@@ -163,10 +167,10 @@ func (s *State) wasOpenAtUpgradeRollback(b *inode.Block) bool {
 	return epoch == nil || epoch.Began <= rolledBack
 }
 
-// recordUnprovenBlock protects the replicas of a file's last block b that are longer than the
-// recovery o has found. Unless o is unproven, it awaits no member. Whenever the table has doubled,
-// it drops the records of deleted files.
-func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.CommitSync) {
+// recordUnprovenBlock protects the replicas of a file's last block that are longer than the
+// recovery has found. Unless the edit is unproven, the record awaits no member. Whenever the table
+// has doubled, the records of deleted files are dropped.
+func (s *State) recordUnprovenBlock(file *inode.Inode, block *inode.Block, edit *op.CommitSync) {
 	sizeIsPowerOfTwo := bits.OnesCount(uint(s.unproven.byID.Len())) == 1
 	if sizeIsPowerOfTwo {
 		for _, id := range s.unproven.byID.Keys() {
@@ -176,27 +180,31 @@ func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.Com
 		}
 	}
 
-	u := UnprovenBlock{
-		ID: b.PublicID(), File: dfs.InodeID(file.ID()), Offset: file.Size() - b.Size(),
-		GenStamp: dfs.GenStamp(b.GenStamp()), RecoveryID: o.Recovery, Awaited: o.Awaited,
-		Accepted: !o.Unproven,
+	record := UnprovenBlock{
+		ID:         block.PublicID(),
+		File:       dfs.InodeID(file.ID()),
+		Offset:     file.Size() - block.Size(),
+		GenStamp:   dfs.GenStamp(block.GenStamp()),
+		RecoveryID: edit.Recovery,
+		Awaited:    edit.Awaited,
+		Accepted:   !edit.Unproven,
 	}
-	if !o.Remove && o.GenStamp == o.Recovery { // otherwise no replica took part in the recovery
-		u.Length = o.Length
+	if !edit.Remove && edit.GenStamp == edit.Recovery { // otherwise no replica took part in the recovery
+		record.Length = edit.Length
 	}
 
 	// A block has one record, which must go on protecting the replicas that missed an earlier
 	// recovery. Only a new unproven length replaces an accepted one.
-	earlier, hasEarlier := s.unproven.byID.Get(u.ID)
-	if hasEarlier && (!earlier.Accepted || u.Accepted) {
-		u.GenStamp, u.Length = earlier.GenStamp, min(u.Length, earlier.Length)
-		u.Awaited, u.Accepted = slices.Concat(earlier.Awaited, o.Awaited), earlier.Accepted
+	earlier, hasEarlier := s.unproven.byID.Get(record.ID)
+	if hasEarlier && (!earlier.Accepted || record.Accepted) {
+		record.GenStamp, record.Length = earlier.GenStamp, min(record.Length, earlier.Length)
+		record.Awaited, record.Accepted = slices.Concat(earlier.Awaited, edit.Awaited), earlier.Accepted
 		// An empty list can stand for unknown members, and the union is then unknown too.
-		if len(earlier.Awaited) == 0 || (o.Unproven && len(o.Awaited) == 0) {
-			u.Awaited = nil
+		if len(earlier.Awaited) == 0 || (edit.Unproven && len(edit.Awaited) == 0) {
+			record.Awaited = nil
 		}
 	}
-	s.unproven.put(u)
+	s.unproven.put(record)
 }
 
 // LookupUnprovenBlock returns the record of a block whose length is unproven.
@@ -237,13 +245,13 @@ func (t *unprovenBlocks) moveUnprovenBlocks(from, to dfs.InodeID, offset int64) 
 }
 
 func (v *CheckpointView) writeUnprovenBlocks(emit op.ChunkEmitter) error {
-	k := op.ChunkWriter{Emit: emit}
+	chunks := op.ChunkWriter{Emit: emit}
 	for _, u := range v.unproven.Values() {
-		u.encodeOrDecode(&k.Coder)
-		k.EndRecord()
+		u.encodeOrDecode(&chunks.Coder)
+		chunks.EndRecord()
 	}
-	k.Flush()
-	return k.Err
+	chunks.Flush()
+	return chunks.Err
 }
 
 func (s *State) loadUnprovenBlocks(src dfs.SectionSource) error {

@@ -138,26 +138,36 @@ type Counts struct {
 	NextStamp         dfs.GenStamp
 }
 
-// copyInodeAttrs fills n with the attributes of the inode in the given slot of the inode table.
-func (s *State) copyInodeAttrs(n *Inode, slot uint32) {
-	in := s.tree.InodeAt(slot)
-	*n = Inode{
-		ID: dfs.InodeID(in.ID()), Type: in.Type(), Mode: in.Perm(),
-		Owner: s.tree.OwnerName(in), Group: s.tree.GroupName(in),
-		ModTime: in.ModTime(), AccessTime: in.AccessTime(), Replication: in.Replication(), BlockSize: in.BlockSize(),
-		Policy: in.StoragePolicy(), UnderConstruction: in.HasFlag(inode.FlagOpen),
-		HasACL: in.HasFlag(inode.FlagACL), HasXAttrs: in.HasFlag(inode.FlagXAttr), HasQuota: in.HasFlag(inode.FlagQuota),
-		slot: slot,
+// copyInodeAttrs fills attrs from the inode in the given slot of the inode table.
+func (s *State) copyInodeAttrs(attrs *Inode, slot uint32) {
+	node := s.tree.InodeAt(slot)
+	*attrs = Inode{
+		ID:                dfs.InodeID(node.ID()),
+		Type:              node.Type(),
+		Mode:              node.Perm(),
+		Owner:             s.tree.OwnerName(node),
+		Group:             s.tree.GroupName(node),
+		ModTime:           node.ModTime(),
+		AccessTime:        node.AccessTime(),
+		Replication:       node.Replication(),
+		BlockSize:         node.BlockSize(),
+		Policy:            node.StoragePolicy(),
+		UnderConstruction: node.HasFlag(inode.FlagOpen),
+		HasACL:            node.HasFlag(inode.FlagACL),
+		HasXAttrs:         node.HasFlag(inode.FlagXAttr),
+		HasQuota:          node.HasFlag(inode.FlagQuota),
+		slot:              slot,
 	}
-	if in.Parent() != 0 {
-		n.Parent = dfs.InodeID(s.tree.InodeAt(in.Parent()).ID())
+
+	if node.Parent() != 0 {
+		attrs.Parent = dfs.InodeID(s.tree.InodeAt(node.Parent()).ID())
 	}
-	if in.IsDir() {
-		n.Children = int(in.BlockOrChildCount())
+	if node.IsDir() {
+		attrs.Children = int(node.BlockOrChildCount())
 	} else {
-		n.Length = in.Size()
-		n.Blocks = int(in.BlockOrChildCount())
-		n.EC = s.tree.ECPolicies().PolicyForRedundancy(in.Redundancy())
+		attrs.Length = node.Size()
+		attrs.Blocks = int(node.BlockOrChildCount())
+		attrs.EC = s.tree.ECPolicies().PolicyForRedundancy(node.Redundancy())
 	}
 }
 
@@ -166,93 +176,103 @@ func (p *ResolvedPath) appendInode(s *State, slot uint32) {
 	s.copyInodeAttrs(&p.Inodes[len(p.Inodes)-1], slot)
 }
 
-// ResolvePath resolves path components from the root into w, reusing its slices. names may start
+// ResolvePath resolves path components from the root into walk, reusing its slices. names may start
 // with .reserved/.inodes/ID or .reserved/raw. An unknown inode ID yields dfs.NotFound.
-func (s *State) ResolvePath(w *ResolvedPath, names []string) error {
+func (s *State) ResolvePath(walk *ResolvedPath, names []string) error {
 	if len(names) >= 2 && names[0] == ".reserved" {
 		switch names[1] {
 		case "raw":
 			names = names[2:]
 		case ".inodes":
 			if len(names) >= 3 {
-				return s.resolveReservedInodesPath(w, names[2:])
+				return s.resolveReservedInodesPath(walk, names[2:])
 			}
 		}
 	}
-	w.Names, w.Inodes = names, w.Inodes[:0]
-	w.appendInode(s, inode.RootSlot)
-	s.resolveFrom(w, inode.RootSlot, names)
+
+	walk.Names, walk.Inodes = names, walk.Inodes[:0]
+	walk.appendInode(s, inode.RootSlot)
+	s.resolveFrom(walk, inode.RootSlot, names)
 	return nil
 }
 
 // resolveFrom resolves path components below dir, stopping at a missing one or at a file.
-func (s *State) resolveFrom(w *ResolvedPath, dir uint32, names []string) {
+func (s *State) resolveFrom(walk *ResolvedPath, dir uint32, names []string) {
 	for i, name := range names {
 		if !s.tree.InodeAt(dir).IsDir() {
 			return
 		}
 		child := s.tree.LookupChild(dir, name)
 		if child == 0 {
-			if name == dotSnapshot || name == dotPoints && dir == inode.RootSlot {
-				s.resolvePathIntoSnapshot(w, dir, names[i:])
+			if name == dotSnapshot || (name == dotPoints && dir == inode.RootSlot) {
+				s.resolvePathIntoSnapshot(walk, dir, names[i:])
 			}
 			return
 		}
 		dir = child
-		w.appendInode(s, dir)
+		walk.appendInode(s, dir)
 	}
 }
 
 // resolveReservedInodesPath resolves the inode ID and the names that follow /.reserved/.inodes.
-func (s *State) resolveReservedInodesPath(w *ResolvedPath, names []string) error {
+func (s *State) resolveReservedInodesPath(walk *ResolvedPath, names []string) error {
 	id, err := strconv.ParseUint(names[0], 10, 64)
-	if err != nil || !s.ResolveID(w, dfs.InodeID(id)) {
+	if err != nil || !s.ResolveID(walk, dfs.InodeID(id)) {
 		path := "/.reserved/.inodes" + dfs.JoinPath(names...)
-		return &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "File for given inode path does not exist: " + path}
+		return &dfs.Error{
+			Kind: dfs.NotFound,
+			Path: path,
+			Msg:  "File for given inode path does not exist: " + path,
+		}
 	}
+
 	if len(names) > 1 {
-		w.Names = append(w.Names, names[1:]...)
-		s.resolveFrom(w, w.Inodes[len(w.Inodes)-1].slot, names[1:])
+		walk.Names = append(walk.Names, names[1:]...)
+		s.resolveFrom(walk, walk.Inodes[len(walk.Inodes)-1].slot, names[1:])
 	}
 	return nil
 }
 
-// ResolveID fills w with the path to an inode. It returns false if the ID is unknown or deleted.
-func (s *State) ResolveID(w *ResolvedPath, id dfs.InodeID) bool {
-	i := s.tree.LookupLiveInode(id)
-	if i == 0 {
+// ResolveID fills walk with the path to an inode. It returns false if the ID is unknown or deleted.
+func (s *State) ResolveID(walk *ResolvedPath, id dfs.InodeID) bool {
+	slot := s.tree.LookupLiveInode(id)
+	if slot == 0 {
 		return false
 	}
-	w.slots = w.slots[:0]
-	w.Names = nil
-	w.Inodes = w.Inodes[:0]
-	for ; i != 0; i = s.tree.InodeAt(i).Parent() {
-		w.slots = append(w.slots, i)
+
+	walk.slots = walk.slots[:0]
+	walk.Names = nil
+	walk.Inodes = walk.Inodes[:0]
+	for ; slot != 0; slot = s.tree.InodeAt(slot).Parent() {
+		walk.slots = append(walk.slots, slot)
 	}
-	for k := len(w.slots) - 1; k >= 0; k-- {
-		if k < len(w.slots)-1 {
-			w.Names = append(w.Names, string(s.tree.NameBytes(s.tree.InodeAt(w.slots[k]))))
+
+	// The slots lead up to the root, which has no name. The path runs the other way.
+	for i := len(walk.slots) - 1; i >= 0; i-- {
+		if i < len(walk.slots)-1 {
+			walk.Names = append(walk.Names, string(s.tree.NameBytes(s.tree.InodeAt(walk.slots[i]))))
 		}
-		w.appendInode(s, w.slots[k])
+		walk.appendInode(s, walk.slots[i])
 	}
 	return true
 }
 
 // Inode returns the inode with the given ID. ok is false if it is unknown or deleted.
-func (s *State) Inode(id dfs.InodeID) (n Inode, ok bool) {
+func (s *State) Inode(id dfs.InodeID) (attrs Inode, ok bool) {
 	if id.InSnapshot() {
-		x, ok := s.history.lookupSnapshotInodeByID(id)
+		ino, ok := s.history.lookupSnapshotInodeByID(id)
 		if ok {
-			s.fillSnapshotInode(&n, x)
+			s.fillSnapshotInode(&attrs, ino)
 		}
-		return n, ok
+		return attrs, ok
 	}
-	i := s.tree.LookupLiveInode(id)
-	if i == 0 {
-		return n, false
+
+	slot := s.tree.LookupLiveInode(id)
+	if slot == 0 {
+		return attrs, false
 	}
-	s.copyInodeAttrs(&n, i)
-	return n, true
+	s.copyInodeAttrs(&attrs, slot)
+	return attrs, true
 }
 
 // Path returns an inode's absolute path, and false if it is unknown or deleted.
@@ -260,11 +280,11 @@ func (s *State) Path(id dfs.InodeID) (string, bool) {
 	if id.InSnapshot() {
 		return s.history.pathInSnapshot(id, math.MaxInt)
 	}
-	i := s.tree.LookupLiveInode(id)
-	if i == 0 {
+	slot := s.tree.LookupLiveInode(id)
+	if slot == 0 {
 		return "", false
 	}
-	return s.tree.FullPath(i), true
+	return s.tree.FullPath(slot), true
 }
 
 // maxShownPathLen is the length in bytes above which ShortPath abbreviates. Only renames can build
@@ -276,15 +296,18 @@ func reservedInodePath(id dfs.InodeID) string {
 }
 
 // ShortPath is Path for lists and reports, whose size must not depend on the depth of the tree. It
-// returns /.reserved/.inodes/ID instead of a very long path, and "" for an unknown or deleted inode.
+// returns /.reserved/.inodes/ID instead of a very long path, and "" for an unknown or deleted
+// inode.
 func (s *State) ShortPath(id dfs.InodeID) string {
 	if id.InSnapshot() {
 		path, _ := s.history.pathInSnapshot(id, maxShownPathLen)
 		return path
 	}
+
 	slot := s.tree.LookupLiveInode(id)
-	for p, length := slot, 0; p > inode.RootSlot; p = s.tree.InodeAt(p).Parent() {
-		if length += 1 + len(s.tree.NameBytes(s.tree.InodeAt(p))); length > maxShownPathLen {
+	for ancestor, length := slot, 0; ancestor > inode.RootSlot; ancestor = s.tree.InodeAt(ancestor).Parent() {
+		length += 1 + len(s.tree.NameBytes(s.tree.InodeAt(ancestor)))
+		if length > maxShownPathLen {
 			return reservedInodePath(id)
 		}
 	}
@@ -296,17 +319,19 @@ func (s *State) ShortPath(id dfs.InodeID) string {
 func (s *State) IsWithin(id, dir dfs.InodeID) bool {
 	switch {
 	case !id.InSnapshot():
-		return !dir.InSnapshot() && s.tree.IsAncestorOrSelf(s.tree.SlotByID(uint64(dir)), s.tree.LookupLiveInode(id))
+		return !dir.InSnapshot() &&
+			s.tree.IsAncestorOrSelf(s.tree.SlotByID(uint64(dir)), s.tree.LookupLiveInode(id))
 	case !dir.InSnapshot():
-		x, ok := s.history.lookupSnapshotInodeByID(id)
-		if ok && x.snapshot != nil {
-			x.id = x.snapshot.root
+		ino, ok := s.history.lookupSnapshotInodeByID(id)
+		if ok && ino.snapshot != nil {
+			ino.id = ino.snapshot.root
 		}
-		return ok && s.IsWithin(dfs.InodeID(x.id), dir)
+		return ok && s.IsWithin(dfs.InodeID(ino.id), dir)
 	}
+
 	path, _ := s.Path(id)
-	above, ok := s.Path(dir)
-	return ok && strings.HasPrefix(path+"/", above+"/")
+	dirPath, ok := s.Path(dir)
+	return ok && strings.HasPrefix(path+"/", dirPath+"/")
 }
 
 // FindEncryptionZone returns the root of the innermost encryption zone that contains a live inode,
@@ -324,12 +349,12 @@ func (s *State) Name(id dfs.InodeID) string {
 // one, or else the default. Striped files support only some policies; see
 // inode.ApplicableStoragePolicy.
 func (s *State) EffectiveStoragePolicy(id dfs.InodeID) uint8 {
-	i := s.tree.SlotByID(uint64(id.WithoutSnapshot()))
-	policy := s.tree.InheritedStoragePolicy(i)
+	slot := s.tree.SlotByID(uint64(id.WithoutSnapshot()))
+	policy := s.tree.InheritedStoragePolicy(slot)
 	if id.InSnapshot() {
 		policy = s.history.storagePolicyInSnapshot(id)
 	}
-	return cmp.Or(inode.ApplicableStoragePolicy(policy, s.tree.InodeAt(i).Redundancy()), dfs.PolicyHot)
+	return cmp.Or(inode.ApplicableStoragePolicy(policy, s.tree.InodeAt(slot).Redundancy()), dfs.PolicyHot)
 }
 
 // Status returns an inode's getFileInfo status, with its effective storage policy but no name.
@@ -340,82 +365,87 @@ func (s *State) Status(n *Inode) dfs.FileStatus {
 	return s.fileStatus(n.slot)
 }
 
-func (s *State) fileStatus(slot uint32) (st dfs.FileStatus) {
+func (s *State) fileStatus(slot uint32) (status dfs.FileStatus) {
 	parent := s.tree.InodeAt(slot).Parent()
-	s.fillFileStatus(&st, slot, s.tree.InheritedStoragePolicy(parent))
+	s.fillFileStatus(&status, slot, s.tree.InheritedStoragePolicy(parent))
 	if len(s.tree.ECPolicies()) > 0 {
-		s.tree.AddECPolicyToFileStatus(&st, slot, s.tree.EffectiveECPolicy(parent))
+		s.tree.AddECPolicyToFileStatus(&status, slot, s.tree.EffectiveECPolicy(parent))
 	}
-	return st
+	return status
 }
 
-// fillFileStatus fills st for an inode, except for erasure coding. It assigns the fields one by
+// fillFileStatus fills status for an inode, except for erasure coding. It assigns the fields one by
 // one, because building and copying a struct for each entry would slow down listings.
-func (s *State) fillFileStatus(st *dfs.FileStatus, slot uint32, inheritedPolicy uint8) {
-	in := s.tree.InodeAt(slot)
-	st.Type = in.Type()
-	st.ID = dfs.InodeID(in.ID())
-	st.Mode = in.Perm()
-	st.Owner, st.Group = s.tree.OwnerName(in), s.tree.GroupName(in)
-	st.ModTime, st.AccessTime = in.ModTime(), in.AccessTime()
-	st.Name = ""
-	st.Symlink = ""
-	st.ECPolicy = nil
-	st.Encryption = nil
-	if in.IsDir() {
-		st.Children = int(in.BlockOrChildCount())
-		st.Length = 0
-		st.Replication = 0
-		st.BlockSize = 0
+func (s *State) fillFileStatus(status *dfs.FileStatus, slot uint32, inheritedPolicy uint8) {
+	node := s.tree.InodeAt(slot)
+	status.Type = node.Type()
+	status.ID = dfs.InodeID(node.ID())
+	status.Mode = node.Perm()
+	status.Owner, status.Group = s.tree.OwnerName(node), s.tree.GroupName(node)
+	status.ModTime, status.AccessTime = node.ModTime(), node.AccessTime()
+	status.Name = ""
+	status.Symlink = ""
+	status.ECPolicy = nil
+	status.Encryption = nil
+
+	if node.IsDir() {
+		status.Children = int(node.BlockOrChildCount())
+		status.Length = 0
+		status.Replication = 0
+		status.BlockSize = 0
 	} else {
-		st.Children = 0
-		st.Length = in.Size()
-		st.Replication = in.Replication()
-		st.BlockSize = in.BlockSize()
+		status.Children = 0
+		status.Length = node.Size()
+		status.Replication = node.Replication()
+		status.BlockSize = node.BlockSize()
 	}
-	st.StoragePolicy = in.StoragePolicy()
-	if st.StoragePolicy == dfs.PolicyUnspecified {
-		st.StoragePolicy = inheritedPolicy
+
+	status.StoragePolicy = node.StoragePolicy()
+	if status.StoragePolicy == dfs.PolicyUnspecified {
+		status.StoragePolicy = inheritedPolicy
 	}
-	st.Flags = 0
-	if in.HasFlag(inode.FlagACL) {
-		st.Flags |= dfs.FlagACL
+
+	status.Flags = 0
+	if node.HasFlag(inode.FlagACL) {
+		status.Flags |= dfs.FlagACL
 	}
-	if in.HasFlag(inode.FlagXAttr) && s.tree.IsEncryptionZone(in) {
-		st.Flags |= dfs.FlagEncrypted
+	if node.HasFlag(inode.FlagXAttr) && s.tree.IsEncryptionZone(node) {
+		status.Flags |= dfs.FlagEncrypted
 	}
-	if in.HasFlag(inode.FlagSnapshot) && s.IsSnapshottable(dfs.InodeID(in.ID())) {
-		st.Flags |= dfs.FlagSnapshotEnabled
+	if node.HasFlag(inode.FlagSnapshot) && s.IsSnapshottable(dfs.InodeID(node.ID())) {
+		status.Flags |= dfs.FlagSnapshotEnabled
 	}
 }
 
 // LookupOpenFile returns a file's lease information. ok is false if the file is not open for
 // writing.
-func (s *State) LookupOpenFile(id dfs.InodeID) (f OpenFile, ok bool) {
-	i := s.lookupLiveOrSnapshotFile(id)
-	if i == 0 || !s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
-		return f, false
+func (s *State) LookupOpenFile(id dfs.InodeID) (open OpenFile, ok bool) {
+	slot := s.lookupLiveOrSnapshotFile(id)
+	if slot == 0 || !s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
+		return open, false
 	}
-	in := s.tree.InodeAt(i)
-	truncate := s.tree.PendingTruncate(in)
+
+	file := s.tree.InodeAt(slot)
+	truncate := s.tree.PendingTruncate(file)
 	var pipeline []blockrecovery.Member
 	var binding int64
-	if last := s.tree.LastBlockRef(i); last != 0 {
-		b := s.tree.BlockAt(last)
-		pipeline = s.tree.Pipeline(in, b.PublicID())
-		binding = s.tree.ClosedLength(in, b.PublicID())
-		if s.FeatureLevel() < feature.ClosedLengths && s.history.snap.shadowOwner[in.ID()] != 0 {
-			binding = b.Size() // a rollback is waiting to copy it; see forgetLostBytes
+	if last := s.tree.LastBlockRef(slot); last != 0 {
+		block := s.tree.BlockAt(last)
+		pipeline = s.tree.Pipeline(file, block.PublicID())
+		binding = s.tree.ClosedLength(file, block.PublicID())
+		if s.FeatureLevel() < feature.ClosedLengths && s.history.snap.shadowOwner[file.ID()] != 0 {
+			binding = block.Size() // a rollback is waiting to copy it; see forgetLostBytes
 		}
 	}
+
 	return OpenFile{
 		ID:             id,
-		Holder:         s.tree.LeaseHolder(in),
-		Machine:        s.tree.ClientMachine(in),
+		Holder:         s.tree.LeaseHolder(file),
+		Machine:        s.tree.ClientMachine(file),
 		TruncateLength: truncate&^inode.KeepModTimeBit - 1,
 		RolledBack:     truncate&inode.KeepModTimeBit != 0,
 		Pipeline:       pipeline,
-		RecoveryID:     s.tree.RecoveryID(in),
+		RecoveryID:     s.tree.RecoveryID(file),
 		BindingLength:  binding,
 	}, true
 }
@@ -480,9 +510,9 @@ func (s *State) Counts() Counts {
 // XAttrs returns an inode's extended attributes, sorted by namespace and name. They are read-only.
 func (s *State) XAttrs(id dfs.InodeID) []dfs.XAttr {
 	if id.InSnapshot() {
-		x, _ := s.history.lookupSnapshotInodeByID(id)
-		if x.version != nil {
-			return x.version.xattrs
+		ino, _ := s.history.lookupSnapshotInodeByID(id)
+		if ino.version != nil {
+			return ino.version.xattrs
 		}
 		id = id.WithoutSnapshot()
 	}
@@ -492,9 +522,9 @@ func (s *State) XAttrs(id dfs.InodeID) []dfs.XAttr {
 // ACL returns an inode's extended ACL entries. The caller must not modify them.
 func (s *State) ACL(id dfs.InodeID) []dfs.ACLEntry {
 	if id.InSnapshot() {
-		x, _ := s.history.lookupSnapshotInodeByID(id)
-		if x.version != nil {
-			return x.version.acl
+		ino, _ := s.history.lookupSnapshotInodeByID(id)
+		if ino.version != nil {
+			return ino.version.acl
 		}
 		id = id.WithoutSnapshot()
 	}
@@ -529,27 +559,28 @@ func (s *State) ForEachEncryptionZone(after dfs.InodeID, fn func(dfs.InodeID) bo
 
 // blockInfo returns the metadata of the block that ref refers to, except its offset in the file.
 func (s *State) blockInfo(ref uint32) op.BlockInfo {
-	b := s.tree.BlockAt(ref)
-	in := s.tree.InodeAt(s.tree.FileSlotOfBlock(ref))
+	block := s.tree.BlockAt(ref)
+	file := s.tree.InodeAt(s.tree.FileSlotOfBlock(ref))
 	info := op.BlockInfo{
-		Block:       b.ToDFSBlock(),
-		State:       b.State(),
-		File:        dfs.InodeID(in.ID()),
-		Replication: in.Replication(),
-		Policy:      inode.ApplicableStoragePolicy(in.StoragePolicy(), in.Redundancy()),
-		Group:       s.ParityBlockID(dfs.BlockID(b.ID())),
-		EC:          s.tree.ECPolicies().PolicyForRedundancy(in.Redundancy()),
+		Block:       block.ToDFSBlock(),
+		State:       block.State(),
+		File:        dfs.InodeID(file.ID()),
+		Replication: file.Replication(),
+		Policy:      inode.ApplicableStoragePolicy(file.StoragePolicy(), file.Redundancy()),
+		Group:       s.ParityBlockID(dfs.BlockID(block.ID())),
+		EC:          s.tree.ECPolicies().PolicyForRedundancy(file.Redundancy()),
 	}
+
 	// Use the highest replication factor that the file has in any snapshot. For a truncated block,
 	// that is the file that it was removed from.
-	if (in.HasFlag(inode.FlagSnapshot) || in.IsDeletedButRetained()) && info.EC == nil {
-		list, _ := s.history.snap.versions.Get(cmp.Or(s.history.snap.shadowOwner[in.ID()], in.ID()))
-		for k := range list {
-			info.Replication = max(info.Replication, uint16(list[k].layout))
+	if (file.HasFlag(inode.FlagSnapshot) || file.IsDeletedButRetained()) && info.EC == nil {
+		versions, _ := s.history.snap.versions.Get(cmp.Or(s.history.snap.shadowOwner[file.ID()], file.ID()))
+		for i := range versions {
+			info.Replication = max(info.Replication, uint16(versions[i].layout))
 		}
 	}
 	if s.history.snap.claimants.Len() > 0 && info.EC == nil {
-		info.Replication = s.raiseToImportedReplication(info.Replication, in.ID(), b)
+		info.Replication = s.raiseToImportedReplication(info.Replication, file.ID(), block)
 	}
 	return info
 }
@@ -558,8 +589,8 @@ func (s *State) blockInfo(ref uint32) op.BlockInfo {
 // a deleted file, or a hidden one that holds truncated blocks. Such a file stays open until its
 // last block is recovered.
 func (s *State) lookupSnapshotOnlyFile(id dfs.InodeID) uint32 {
-	i := s.tree.SlotByID(uint64(id))
-	if i == 0 || !s.tree.InodeAt(i).IsFile() || s.tree.LookupLiveInode(id) != 0 {
+	slot := s.tree.SlotByID(uint64(id))
+	if slot == 0 || !s.tree.InodeAt(slot).IsFile() || s.tree.LookupLiveInode(id) != 0 {
 		return 0
 	}
 	// Even without snapshots, a hidden file may still hold the source of a copy.
@@ -568,14 +599,13 @@ func (s *State) lookupSnapshotOnlyFile(id dfs.InodeID) uint32 {
 	if !isKept {
 		return 0
 	}
-	return i
+	return slot
 }
 
-// lookupLiveOrSnapshotFile returns the slot of a file that is live or retained for a snapshot, or
-// 0.
+// lookupLiveOrSnapshotFile returns the slot of a file that is live or kept for a snapshot, or 0.
 func (s *State) lookupLiveOrSnapshotFile(id dfs.InodeID) uint32 {
-	if i := s.tree.LookupLiveInode(id); i != 0 {
-		return i
+	if slot := s.tree.LookupLiveInode(id); slot != 0 {
+		return slot
 	}
 	return s.lookupSnapshotOnlyFile(id)
 }
@@ -587,21 +617,23 @@ func (s *State) SnapshotInodeForBlock(b op.BlockInfo) (id dfs.InodeID, ok bool) 
 	if owner := s.history.snap.shadowOwner[file]; owner != 0 {
 		file = owner
 	}
+
 	number := uint64(0)
-	list, _ := s.history.snap.versions.Get(file)
-	for k := range list {
-		if list[k].blocks == nil || slices.Contains(list[k].blocks, uint64(b.ID.SequenceNumber())) {
-			number = list[k].until
+	versions, _ := s.history.snap.versions.Get(file)
+	for i := range versions {
+		if versions[i].blocks == nil || slices.Contains(versions[i].blocks, uint64(b.ID.SequenceNumber())) {
+			number = versions[i].until
 		}
 	}
 	if number == 0 && s.tree.SlotByID(file) != 0 {
 		number = s.history.newestSnapshotContainingInode(file, 0, math.MaxUint64)
 	}
-	m, _ := s.history.snap.snapshots.Get(number)
-	if m == nil || m.deleted {
+
+	snapshot, _ := s.history.snap.snapshots.Get(number)
+	if snapshot == nil || snapshot.deleted {
 		return 0, false
 	}
-	return snapshotInodeID(m.idPrefix, file), true
+	return snapshotInodeID(snapshot.idPrefix, file), true
 }
 
 // Blocks appends to dst the blocks of a file that overlap the given byte range, with their offsets.
@@ -613,81 +645,91 @@ func (s *State) Blocks(dst []op.BlockInfo, file dfs.InodeID, offset, length int6
 	if end < offset {
 		end = math.MaxInt64
 	}
+
 	if file.InSnapshot() {
-		if x, ok := s.history.lookupSnapshotInodeByID(file); ok && s.tree.InodeAt(x.slot).IsFile() && length >= 0 {
-			dst = s.appendSnapshotBlocks(dst, x, offset, end)
+		ino, ok := s.history.lookupSnapshotInodeByID(file)
+		if ok && s.tree.InodeAt(ino.slot).IsFile() && length >= 0 {
+			dst = s.appendSnapshotBlocks(dst, ino, offset, end)
 		}
 		return dst
 	}
-	f := s.tree.LookupLiveInode(file)
-	if f == 0 || !s.tree.InodeAt(f).IsFile() || length < 0 {
+
+	slot := s.tree.LookupLiveInode(file)
+	if slot == 0 || !s.tree.InodeAt(slot).IsFile() || length < 0 {
 		return dst
 	}
-	at := int64(0)
-	s.tree.WalkBlocks(f, func(i uint32) bool {
-		if at >= end {
+
+	blockStart := int64(0)
+	s.tree.WalkBlocks(slot, func(ref uint32) bool {
+		if blockStart >= end {
 			return false
 		}
-		size := s.tree.BlockAt(i).Size()
+
+		size := s.tree.BlockAt(ref).Size()
 		// Count an empty block as one byte, so that a range starting at its offset includes the
 		// block.
-		if at+max(size, 1) > offset {
-			info := s.blockInfo(i)
-			info.Offset = at
+		if blockStart+max(size, 1) > offset {
+			info := s.blockInfo(ref)
+			info.Offset = blockStart
 			dst = append(dst, info)
 		}
-		at += size
+		blockStart += size
 		return true
 	})
 	return dst
 }
 
 // LastBlock returns a file's last block. ok is false if it has none.
-func (s *State) LastBlock(file dfs.InodeID) (b op.BlockInfo, ok bool) {
+func (s *State) LastBlock(file dfs.InodeID) (info op.BlockInfo, ok bool) {
 	if file.InSnapshot() {
 		if all := s.Blocks(nil, file, 0, math.MaxInt64); len(all) > 0 {
 			return all[len(all)-1], true
 		}
-		return b, false
+		return info, false
 	}
-	f := s.lookupLiveOrSnapshotFile(file)
-	if f == 0 || !s.tree.InodeAt(f).IsFile() {
-		return b, false
+
+	slot := s.lookupLiveOrSnapshotFile(file)
+	if slot == 0 || !s.tree.InodeAt(slot).IsFile() {
+		return info, false
 	}
-	last := s.tree.LastBlockRef(f)
+	last := s.tree.LastBlockRef(slot)
 	if last == 0 {
-		return b, false
+		return info, false
 	}
-	b = s.blockInfo(last)
-	b.Offset = s.tree.InodeAt(f).Size() - b.Length
-	return b, true
+
+	info = s.blockInfo(last)
+	info.Offset = s.tree.InodeAt(slot).Size() - info.Length
+	return info, true
 }
 
 // PenultimateBlock returns the block before a file's last. ok is false if there is none.
-func (s *State) PenultimateBlock(file dfs.InodeID) (b op.BlockInfo, ok bool) {
-	f := s.lookupLiveOrSnapshotFile(file)
-	if f == 0 || !s.tree.InodeAt(f).IsFile() || s.tree.InodeAt(f).BlockOrChildCount() < 2 {
-		return b, false
+func (s *State) PenultimateBlock(file dfs.InodeID) (info op.BlockInfo, ok bool) {
+	slot := s.lookupLiveOrSnapshotFile(file)
+	if slot == 0 || !s.tree.InodeAt(slot).IsFile() || s.tree.InodeAt(slot).BlockOrChildCount() < 2 {
+		return info, false
 	}
-	b = s.blockInfo(s.tree.PenultimateBlockRef(f))
-	b.Offset = s.tree.InodeAt(f).Size() - s.tree.BlockAt(s.tree.LastBlockRef(f)).Size() - b.Length
-	return b, true
+	info = s.blockInfo(s.tree.PenultimateBlockRef(slot))
+	info.Offset = s.tree.InodeAt(slot).Size() - s.tree.BlockAt(s.tree.LastBlockRef(slot)).Size() - info.Length
+	return info, true
 }
 
 // Block returns the metadata of a file's block, a parity block, or a deleted block still in a
 // parity group. A striped block group is found only by the ID of its first internal block.
-func (s *State) Block(id dfs.BlockID) (b op.BlockInfo, ok bool) {
-	i := s.tree.LookupBlockRef(id)
-	if i == 0 {
+func (s *State) Block(id dfs.BlockID) (info op.BlockInfo, ok bool) {
+	ref := s.tree.LookupBlockRef(id)
+	if ref == 0 {
 		return s.groups.parityOrDeletedBlockInfo(id)
 	}
-	b = s.blockInfo(i)
-	b.Policy = inode.ApplicableStoragePolicy(s.tree.InheritedStoragePolicy(s.tree.FileSlotOfBlock(i)), s.tree.InodeAt(s.tree.FileSlotOfBlock(i)).Redundancy())
-	return b, true
+
+	info = s.blockInfo(ref)
+	fileSlot := s.tree.FileSlotOfBlock(ref)
+	policy := s.tree.InheritedStoragePolicy(fileSlot)
+	info.Policy = inode.ApplicableStoragePolicy(policy, s.tree.InodeAt(fileSlot).Redundancy())
+	return info, true
 }
 
-// NextBlockInUse returns the smallest ID, without dfs.StripedBit, that is at least id and that Block
-// knows or that lies in a block group's range. It returns 0 if there is none.
+// NextBlockInUse returns the smallest ID, without dfs.StripedBit, that is at least id and that
+// Block knows or that lies in a block group's range. It returns 0 if there is none.
 func (s *State) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
 	next := s.tree.NextBlockInUse(id)
 	grouped, slot := s.groups.byBlock.Next(uint64(id))
@@ -703,6 +745,7 @@ func (s *State) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
 func (s *State) PrefetchBlocks(replicas []protocol.Replica) (sum uint64) {
 	var refs [128]uint32
 	replicas = replicas[:min(len(replicas), len(refs))]
+
 	for i := range replicas {
 		refs[i] = s.tree.BlockRefByInternalID(uint64(replicas[i].Block.ID.Group().SequenceNumber()))
 	}
@@ -733,9 +776,12 @@ func (s *State) storageTypeQuota(id dfs.InodeID) (inode.TypeQuota, bool) {
 // be. Its time does not depend on the depth beyond that.
 func (s *State) MayExceedPathLimits(id dfs.InodeID) bool {
 	const maxBytes = 3 * dfs.MaxPathLength // a UTF-16 unit takes up to three bytes
+
 	depth, length := 0, 0
-	for slot := s.tree.SlotByID(uint64(id.WithoutSnapshot())); slot > inode.RootSlot; slot = s.tree.InodeAt(slot).Parent() {
-		depth, length = depth+1, length+1+len(s.tree.NameBytes(s.tree.InodeAt(slot)))
+	start := s.tree.SlotByID(uint64(id.WithoutSnapshot()))
+	for slot := start; slot > inode.RootSlot; slot = s.tree.InodeAt(slot).Parent() {
+		depth++
+		length += 1 + len(s.tree.NameBytes(s.tree.InodeAt(slot)))
 		if depth > dfs.MaxPathDepth || length > maxBytes {
 			return true
 		}

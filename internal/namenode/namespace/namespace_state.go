@@ -55,8 +55,8 @@ type Options struct {
 	// Seed randomizes the in-memory hash tables against deliberate name collisions. It affects no
 	// result or digest, and survives Restore.
 	Seed uint64
-	// CacheLock must be set if queries run concurrently, because they fill caches in a deep tree. It
-	// affects no result or digest, and survives Restore.
+	// CacheLock must be set if queries run concurrently, because they fill caches in a deep tree.
+	// It affects no result or digest, and survives Restore.
 	CacheLock inode.CacheLock
 }
 
@@ -69,6 +69,7 @@ func New(opt Options) *State {
 	}
 	s.retry.seed = opt.Seed
 	s.reset()
+
 	opt.Owner = cmp.Or(opt.Owner, "hdfs")
 	opt.Group = cmp.Or(opt.Group, "supergroup")
 	opt.Mode = cmp.Or(opt.Mode, 0o755)
@@ -83,11 +84,14 @@ func (s *State) reset() {
 		tree:    s.tree.NewEmptyTreeWithSameSeed(),
 		history: versionedTree{tree: &s.tree, snap: newSnapshotTables()},
 		groups:  parityGroups{tree: &s.tree},
-		retry:   retryCache{index: inode.NewNameTable(), seed: s.retry.seed, limits: DefaultRetryCacheLimits()},
-		epochs:  newEpochHistory(),
-		events:  eventLog{tree: &s.tree, enabled: s.events.enabled},
-		decoder: new(op.Decoder),
-
+		retry: retryCache{
+			index:  inode.NewNameTable(),
+			seed:   s.retry.seed,
+			limits: DefaultRetryCacheLimits(),
+		},
+		epochs:   newEpochHistory(),
+		events:   eventLog{tree: &s.tree, enabled: s.events.enabled},
+		decoder:  new(op.Decoder),
 		unproven: newUnprovenBlocks(),
 	}
 }
@@ -111,14 +115,14 @@ func (s *State) PathPermissionHash(n *Inode) uint64 { return s.tree.PathPermissi
 // resolveIfStillAuthorized returns the slot of an op's inode, or errConflict if the inode's path or
 // permissions changed after the caller's permission check. A permHash of 0 skips the comparison.
 func (s *State) resolveIfStillAuthorized(id dfs.InodeID, permHash uint64) (uint32, error) {
-	i := s.tree.LookupLiveInode(id)
-	if i == 0 {
+	slot := s.tree.LookupLiveInode(id)
+	if slot == 0 {
 		return 0, errConflict
 	}
-	if permHash != 0 && s.tree.PathPermissionHash(i) != permHash {
+	if permHash != 0 && s.tree.PathPermissionHash(slot) != permHash {
 		return 0, errConflict
 	}
-	return i, nil
+	return slot, nil
 }
 
 // LastAppliedTxID returns the TxID of the last applied record, or of the loaded image.
