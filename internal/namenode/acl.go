@@ -16,23 +16,30 @@ func (n *NameNode) ACLStatus(c *protocol.Caller, path string) (*dfs.ACLStatus, e
 	if err := n.checkACLsEnabled(); err != nil {
 		return nil, err
 	}
-	st := new(dfs.ACLStatus)
+
+	status := new(dfs.ACLStatus)
 	err := n.runAuditedRead(c, "getAclStatus", path, func(r *request) error {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
 			return err
 		}
+
 		switch ino := r.walk.Last(); {
 		case ino == nil:
 			return &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "cannot find " + path}
 		case !r.walk.EndsInDotSnapshot(): // as in HDFS, its status is empty
-			*st = dfs.ACLStatus{Owner: ino.Owner, Group: ino.Group, Mode: ino.Mode, Entries: slices.Clone(n.ns.ACL(ino.ID))}
+			*status = dfs.ACLStatus{
+				Owner:   ino.Owner,
+				Group:   ino.Group,
+				Mode:    ino.Mode,
+				Entries: slices.Clone(n.ns.ACL(ino.ID)),
+			}
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return st, nil
+	return status, nil
 }
 
 // runAuditedRead calls fn under the namespace read lock and records the command cmd in the audit
@@ -43,6 +50,7 @@ func (n *NameNode) runAuditedRead(c *protocol.Caller, cmd, path string, fn func(
 		return err
 	}
 	defer n.endRequest(r)
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	err = fn(r)
@@ -52,15 +60,18 @@ func (n *NameNode) runAuditedRead(c *protocol.Caller, cmd, path string, fn func(
 
 // resolveExistingInodeLocked returns the inode at path after checking the caller's access. It fails
 // with NotFound if the path does not exist.
-func (r *request) resolveExistingInodeLocked(path string, p permission.RequiredAccess) (*namespace.Inode, error) {
-	if err := r.resolveAndCheckAccessLocked(path, p); err != nil {
+func (r *request) resolveExistingInodeLocked(
+	path string, access permission.RequiredAccess,
+) (*namespace.Inode, error) {
+	if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
 		return nil, err
 	}
 	if ino := r.walk.Last(); ino != nil && !r.walk.EndsInDotSnapshot() {
 		return ino, nil
 	}
+
 	missing := "cannot find "
-	if p.Owner {
+	if access.Owner {
 		missing = "Directory/File does not exist "
 	}
 	return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: missing + path}
@@ -68,7 +79,8 @@ func (r *request) resolveExistingInodeLocked(path string, p permission.RequiredA
 
 func (n *NameNode) checkACLsEnabled() error {
 	if n.cfg.Attrs.NoACLs {
-		return dfs.Errorf(dfs.ACL, "The ACL operation has been rejected.  Support for ACLs has been disabled by setting dfs.namenode.acls.enabled to false.")
+		return dfs.Errorf(dfs.ACL, "The ACL operation has been rejected.  "+
+			"Support for ACLs has been disabled by setting dfs.namenode.acls.enabled to false.")
 	}
 	return nil
 }
@@ -87,12 +99,18 @@ func (r *request) chooseModeLocked(mode, unmasked dfs.Mode, hasUnmasked bool) df
 
 // ModifyACL adds entries to an ACL, replacing those of the same scope, type and name.
 func (n *NameNode) ModifyACL(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error {
-	return n.changeACL(ctx, c, opModifyACL, path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) { return permission.MergeACL(have, spec) })
+	return n.changeACL(ctx, c, opModifyACL, path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
+		return permission.MergeACL(have, spec)
+	})
 }
 
 // RemoveACLEntries removes the entries, if any, that match spec by scope, type and name.
-func (n *NameNode) RemoveACLEntries(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error {
-	return n.changeACL(ctx, c, opRemoveACLEntries, path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) { return permission.RemoveACLEntries(have, spec) })
+func (n *NameNode) RemoveACLEntries(
+	ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry,
+) error {
+	return n.changeACL(ctx, c, opRemoveACLEntries, path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
+		return permission.RemoveACLEntries(have, spec)
+	})
 }
 
 // RemoveDefaultACL removes all default entries.
@@ -126,10 +144,14 @@ func keepBaseACLEntries(entries []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	}), nil
 }
 
-// changeACL replaces the ACL of path with the result of the edit function. To avoid lost updates,
-// the change applies only if the inode is unchanged since its ACL was read.
-func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, call operation, path string,
-	edit func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error)) error {
+// aclTransform computes a new ACL from the current one. Both include the base entries.
+type aclTransform func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error)
+
+// changeACL replaces the ACL of path with the result of transform. To avoid lost updates, the
+// change applies only if the inode is unchanged since its ACL was read.
+func (n *NameNode) changeACL(
+	ctx context.Context, c *protocol.Caller, call operation, path string, transform aclTransform,
+) error {
 	if err := n.checkACLsEnabled(); err != nil {
 		return err
 	}
@@ -138,26 +160,34 @@ func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, call opera
 		return err
 	}
 	defer n.endRequest(r)
+
 	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, error) {
-		ino, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{Owner: true})
-		if err != nil {
-			return nil, err
-		}
-		full, err := edit(protocol.ExpandACLWithMode(ino.Mode, n.ns.ACL(ino.ID)))
-		if err == nil {
-			if _, defaults := protocol.SplitACLByScope(full); len(defaults) > 0 && !ino.IsDir() {
-				err = permission.InvalidACLError("only directories may have a default ACL. Path: " + path)
-			}
-		}
-		if err != nil {
-			return nil, addPathToACLError(err, path)
-		}
-		o := &op.SetACL{Head: r.newAttributeOpHeaderLocked(), Target: ino.ID}
-		o.Mode, o.Entries = permission.SplitModeFromACL(ino.Mode, full)
-		return o, nil
+		return r.prepareSetACLLocked(path, transform)
 	})
 	r.auditWithStatus(err, call.name, path)
 	return err
+}
+
+// prepareSetACLLocked checks that the caller owns path, and returns the edit that sets its
+// transformed ACL.
+func (r *request) prepareSetACLLocked(path string, transform aclTransform) (op.Op, error) {
+	ino, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{Owner: true})
+	if err != nil {
+		return nil, err
+	}
+
+	acl, err := transform(protocol.ExpandACLWithMode(ino.Mode, r.n.ns.ACL(ino.ID)))
+	if err != nil {
+		return nil, addPathToACLError(err, path)
+	}
+	if _, defaults := protocol.SplitACLByScope(acl); len(defaults) > 0 && !ino.IsDir() {
+		err := permission.InvalidACLError("only directories may have a default ACL. Path: " + path)
+		return nil, addPathToACLError(err, path)
+	}
+
+	edit := &op.SetACL{Head: r.newAttributeOpHeaderLocked(), Target: ino.ID}
+	edit.Mode, edit.Entries = permission.SplitModeFromACL(ino.Mode, acl)
+	return edit, nil
 }
 
 // addPathToACLError adds path to an ACL error and returns other errors unchanged.

@@ -9,10 +9,10 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// When Hadoop's client appends, it takes its position in the last block and in a checksum chunk from
-// the file's length. That is wrong if an earlier block is short. Its packets then straddle chunks,
-// which corrupts a replica in HDFS. A DataNode could store them, but the client would still miss the
-// end of the block, and fail there.
+// When Hadoop's client appends, it takes its position in the last block and in a checksum chunk
+// from the file's length. That is wrong if an earlier block is short. Its packets then straddle
+// chunks, which corrupts a replica in HDFS. A DataNode could store them, but the client would still
+// miss the end of the block, and fail there.
 //
 // Such a writer therefore sees a reopened block as if it began at a multiple of the block size:
 //
@@ -22,7 +22,8 @@ import (
 //
 // The padding is never sent or stored. The NameNode subtracts it from the lengths that the writer
 // reports, and DataNodes, which find it in the block token, from the offsets of its packets. The
-// next block needs none. It follows from logged state, so it survives restarts and failovers.
+// next block needs no padding. The padding follows from logged state, so it survives restarts and
+// failovers.
 
 // needsPadding reports whether a lease holder may compute like Hadoop's client. Redoubt's does not.
 func needsPadding(holder string) bool { return !isOwnClient(holder) }
@@ -46,12 +47,14 @@ func (n *NameNode) computePaddingLocked(file dfs.InodeID, block dfs.BlockID) int
 	if last.ID != block || last.Offset == 0 {
 		return 0
 	}
+
 	f, ok := n.ns.Inode(file)
 	open, _ := n.ns.LookupOpenFile(file)
 	// An append sets the binding length only from feature.ClosedLengths on.
 	if !ok || open.BindingLength == 0 || !needsPadding(open.Holder) {
 		return 0
 	}
+
 	if padding := last.Offset % f.BlockSize; padding+open.BindingLength < f.BlockSize {
 		return padding
 	}

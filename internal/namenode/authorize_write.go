@@ -13,7 +13,9 @@ import (
 // The block token alone is not enough, because it names only a block and stays valid for hours. A
 // user could otherwise change a replica of a closed file, choose any generation stamp, or store
 // bytes that no quota counts.
-func (n *NameNode) AuthorizeWrite(ctx context.Context, req *control.AuthorizeWriteRequest) (*control.AuthorizeWriteReply, error) {
+func (n *NameNode) AuthorizeWrite(
+	ctx context.Context, req *control.AuthorizeWriteRequest,
+) (*control.AuthorizeWriteReply, error) {
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return nil, err
 	}
@@ -22,9 +24,11 @@ func (n *NameNode) AuthorizeWrite(ctx context.Context, req *control.AuthorizeWri
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	if req.Kind == control.WriteCopy {
 		return new(control.AuthorizeWriteReply), r.requireDataNodeOrSuperuser(control.CallerUser(ctx))
 	}
+
 	term := n.ActiveTerm()
 	n.nsMu.RLock()
 	maxLength, err := r.authorizeReplicaWriteLocked(req)
@@ -59,14 +63,17 @@ func (r *request) authorizeReplicaWriteLocked(req *control.AuthorizeWriteRequest
 	refuse := func(reason string) (int64, error) {
 		return 0, dfs.Errorf(dfs.Permission, "User %s may not write %v: %s", req.User, req.Block, reason)
 	}
-	if res, ok := n.blocks.LookupReservation(req.Block.ID); ok {
-		if res.User != r.who.User || req.Kind != control.WriteCreate ||
-			req.Block.GenStamp != res.Block.GenStamp ||
-			len(req.Nodes) != 1 || !n.blocks.IsNodeInPipeline(req.Block.ID, req.Nodes[0].UUID) {
+
+	// The block of a small file is only reserved: it is not in the namespace yet.
+	if reservation, ok := n.blocks.LookupReservation(req.Block.ID); ok {
+		isReservedWrite := reservation.User == r.who.User && req.Kind == control.WriteCreate &&
+			req.Block.GenStamp == reservation.Block.GenStamp
+		if !isReservedWrite || len(req.Nodes) != 1 || !n.blocks.IsNodeInPipeline(req.Block.ID, req.Nodes[0].UUID) {
 			return refuse("the block is reserved for another user, generation stamp or pipeline")
 		}
-		return res.Block.Length, nil
+		return reservation.Block.Length, nil
 	}
+
 	stored, ok := n.ns.Block(req.Block.ID.Group())
 	if !ok || stored.State != protocol.BlockUnderConstruction {
 		return refuse("the block does not exist or is not under construction")
@@ -85,6 +92,7 @@ func (r *request) authorizeReplicaWriteLocked(req *control.AuthorizeWriteRequest
 	case req.Kind == control.WriteCreate && stored.Length > 0:
 		return refuse("the block has data, so a new replica must be a copy of an existing one")
 	}
+
 	for i := range req.Nodes {
 		node := &req.Nodes[i]
 		// The client chooses the transfer target, which receives a block token. So accept only

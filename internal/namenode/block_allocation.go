@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/protocol"
@@ -22,26 +23,30 @@ import (
 // AddBlock waits briefly until the second-to-last block has minimum replication. It does not wait
 // for the last block, since that would stall every writer at every block. The exception is with
 // block tokens: a DataNode must then confirm the last block's length, which quotas count.
-func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest) (*dfs.LocatedBlock, error) {
+func (n *NameNode) AddBlock(
+	ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest,
+) (*dfs.LocatedBlock, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
 
-	ok, err := n.waitForReplicas(ctx, func() (bool, error) {
-		f, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
+	isReplicated := func() (bool, error) {
+		file, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
 		if err != nil {
 			return false, err
 		}
-		return n.hasMinReplicationLocked(n.blocksAwaitingMinReplicationLocked(f.ID, req.Previous)), nil
-	}, func() []dfs.Block {
-		f, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
+		return n.hasMinReplicationLocked(n.blocksAwaitingMinReplicationLocked(file.ID, req.Previous)), nil
+	}
+	awaitedBlocks := func() []dfs.Block {
+		file, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
 		if err != nil {
 			return nil
 		}
-		return n.blocksAwaitingMinReplicationLocked(f.ID, req.Previous)
-	})
+		return n.blocksAwaitingMinReplicationLocked(file.ID, req.Previous)
+	}
+	ok, err := n.waitForReplicas(ctx, isReplicated, awaitedBlocks)
 	if err != nil {
 		return nil, err
 	}
@@ -50,12 +55,12 @@ func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protoc
 	}
 
 	var targets []protocol.Target
-	result, err := n.mutateNamespace(ctx, r, opAddBlock, req.Path, func(r *request) (o op.Op, err error) {
+	result, err := n.mutateNamespace(ctx, r, opAddBlock, req.Path, func(r *request) (edit op.Op, err error) {
 		if err := r.checkObjectLimitLocked(); err != nil {
 			return nil, err
 		}
-		o, targets, err = r.prepareAddBlockLocked(req)
-		return o, err
+		edit, targets, err = r.prepareAddBlockLocked(req)
+		return edit, err
 	})
 	if err != nil {
 		return nil, err
@@ -81,6 +86,7 @@ func (n *NameNode) blocksAwaitingMinReplicationLocked(file dfs.InodeID, previous
 	if n.blockTokens != nil && previous.GenStamp == last.GenStamp {
 		return n.collectIncompleteBlocksLocked(nil, file, previous)
 	}
+
 	b, ok := n.ns.PenultimateBlock(file)
 	if !ok || b.State == protocol.BlockCompleted {
 		return nil
@@ -92,95 +98,125 @@ func (n *NameNode) blocksAwaitingMinReplicationLocked(file dfs.InodeID, previous
 // Targets are chosen before the edit is written, so that a placement failure adds no block.
 func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, []protocol.Target, error) {
 	n := r.n
-	f, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
+	file, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	o := &op.AddBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: req.Holder}
+	edit := &op.AddBlock{Head: r.newIdempotentOpHeader(0), File: file.ID, Holder: req.Holder}
 	if req.Previous != nil {
-		o.Previous = n.removePaddingLocked(f.ID, *req.Previous)
+		edit.Previous = n.removePaddingLocked(file.ID, *req.Previous)
 	}
-	if err := n.ns.Precheck(o); err != nil {
+	if err := n.ns.Precheck(edit); err != nil {
 		return nil, nil, err
 	}
 	if req.Previous != nil {
-		if err := r.checkFinishedBlockLocked(&f, req.Holder, *req.Previous); err != nil {
+		if err := r.checkFinishedBlockLocked(&file, req.Holder, *req.Previous); err != nil {
 			return nil, nil, err
 		}
 	}
+
 	// Reject an impossible length for the previous block group. Once it was in the edit log, the
 	// group could never be completed.
-	if o.Previous.ID.IsStriped() && n.blocks.IsBlockGroupLengthInvalid(o.Previous) {
-		return nil, nil, &dfs.Error{Kind: dfs.Other, Path: req.Path, Msg: fmt.Sprintf(
-			"Commit length %d of block group %s in %s is wrong: a group can't be empty, or shorter than its internal blocks on the DataNodes",
-			o.Previous.Length,
-			o.Previous,
-			req.Path,
-		)}
-	}
-
-	if f.Blocks >= n.cfg.Files.MaxBlocks {
+	if edit.Previous.ID.IsStriped() && n.blocks.IsBlockGroupLengthInvalid(edit.Previous) {
 		return nil, nil, &dfs.Error{
 			Kind: dfs.Other,
 			Path: req.Path,
-			Msg: "File has reached the limit on maximum number of blocks (dfs.namenode.fs-limits.max-blocks-per-file): " +
-				strconv.Itoa(f.Blocks) + " >= " + strconv.Itoa(n.cfg.Files.MaxBlocks),
+			Msg: fmt.Sprintf("Commit length %d of block group %s in %s is wrong: "+
+				"a group can't be empty, or shorter than its internal blocks on the DataNodes",
+				edit.Previous.Length, edit.Previous, req.Path),
 		}
 	}
 
-	policy := n.ns.EffectiveStoragePolicy(f.ID)
-	count := replicationForNewBlock(policy, f.Replication)
-	minTargets := int(n.cfg.Files.MinReplication)
-	what := "minReplication nodes"
-	if f.EC != nil {
-		count = f.EC.TotalUnits()
-		minTargets = f.EC.Data
-		what = "required nodes for " + f.EC.Name
+	if file.Blocks >= n.cfg.Files.MaxBlocks {
+		return nil, nil, &dfs.Error{
+			Kind: dfs.Other,
+			Path: req.Path,
+			Msg: "File has reached the limit on maximum number of blocks " +
+				"(dfs.namenode.fs-limits.max-blocks-per-file): " +
+				strconv.Itoa(file.Blocks) + " >= " + strconv.Itoa(n.cfg.Files.MaxBlocks),
+		}
 	}
 
-	place := &blockmanager.PlaceRequest{
-		Count: count, MinCount: minTargets, Striped: f.EC != nil, Size: f.BlockSize, Policy: policy, Writer: r.clientAddrForPlacement(req.Flags),
-		NoLocal: req.Flags&protocol.AddBlockNoLocalWrite != 0, Exclude: req.Exclude, Favored: req.Favored,
+	targets, err := r.chooseBlockTargetsLocked(req, &file)
+	if err != nil {
+		return nil, nil, err
 	}
-	targets := n.blocks.ChooseTargets(place)
+	for _, target := range targets {
+		edit.Pipeline = append(edit.Pipeline, blockrecovery.Member{
+			Node:    target.Node.UUID,
+			Storage: target.Storage,
+			Addr:    target.Node.TransferAddr(),
+		})
+	}
+	n.blocks.SetIncarnations(edit.Pipeline)
+	return edit, targets, nil
+}
+
+// chooseBlockTargetsLocked returns the DataNodes for a file's next block, or an error if too few
+// can take it.
+func (r *request) chooseBlockTargetsLocked(
+	req *protocol.AddBlockRequest, file *namespace.Inode,
+) ([]protocol.Target, error) {
+	n := r.n
+	policy := n.ns.EffectiveStoragePolicy(file.ID)
+	count := replicationForNewBlock(policy, file.Replication)
+	minTargets := int(n.cfg.Files.MinReplication)
+	requirement := "minReplication nodes"
+	if file.EC != nil {
+		count = file.EC.TotalUnits()
+		minTargets = file.EC.Data
+		requirement = "required nodes for " + file.EC.Name
+	}
+
+	placement := &blockmanager.PlaceRequest{
+		Count:    count,
+		MinCount: minTargets,
+		Striped:  file.EC != nil,
+		Size:     file.BlockSize,
+		Policy:   policy,
+		Writer:   r.clientAddrForPlacement(req.Flags),
+		NoLocal:  req.Flags&protocol.AddBlockNoLocalWrite != 0,
+		Exclude:  req.Exclude,
+		Favored:  req.Favored,
+	}
+	targets := n.blocks.ChooseTargets(placement)
 
 	// Rather than write a single copy or an incomplete block group, try the excluded DataNodes that
 	// have restarted since.
-	hasTooFew := len(targets) < count && (f.EC != nil || len(targets) < max(2, minTargets))
+	hasTooFew := len(targets) < count && (file.EC != nil || len(targets) < max(2, minTargets))
 	if len(req.Exclude) > 0 && hasTooFew {
-		place.Exclude = n.omitRestartedNodes(req)
-		targets = n.blocks.ChooseTargets(place)
+		placement.Exclude = n.omitRestartedNodes(req)
+		targets = n.blocks.ChooseTargets(placement)
+	}
+	if len(targets) >= minTargets {
+		return targets, nil
 	}
 
-	if len(targets) < minTargets {
-		_, live := n.blocks.SafeModeCounts()
-		hasJustRestarted := n.restarted && r.now.Sub(n.started) < reportGracePeriod
-		expectsMore := (!n.IsStandalone() && live == 0) || hasJustRestarted
-		isNewlyActive := r.now.Sub(n.active.activeSince()) < reportGracePeriod
-		if expectsMore && isNewlyActive {
-			// This NameNode became active before the DataNodes re-registered with it.
-			return nil, nil, &dfs.Error{
-				Kind: dfs.Retriable,
-				Path: req.Path,
-				Msg:  "Too few DataNodes have registered yet with this NameNode, which has just become active",
-			}
+	// This NameNode may have become active before the DataNodes re-registered with it.
+	_, live := n.blocks.SafeModeCounts()
+	hasJustRestarted := n.restarted && r.now.Sub(n.started) < reportGracePeriod
+	expectsMore := (!n.IsStandalone() && live == 0) || hasJustRestarted
+	isNewlyActive := r.now.Sub(n.active.activeSince()) < reportGracePeriod
+	if expectsMore && isNewlyActive {
+		return nil, &dfs.Error{
+			Kind: dfs.Retriable,
+			Path: req.Path,
+			Msg:  "Too few DataNodes have registered yet with this NameNode, which has just become active",
 		}
-
-		excluded := "no"
-		if len(req.Exclude) > 0 {
-			excluded = strconv.Itoa(len(req.Exclude))
-		}
-		return nil, nil, &dfs.Error{Kind: dfs.Other, Path: req.Path, Msg: fmt.Sprintf(
-			"File %s could only be written to %d of the %d %s. There are %d datanode(s) running and %s node(s) are excluded in this operation. %s",
-			req.Path, len(targets), minTargets, what, live, excluded, n.describePlacementFailure(place))}
 	}
 
-	for _, t := range targets {
-		o.Pipeline = append(o.Pipeline, blockrecovery.Member{Node: t.Node.UUID, Storage: t.Storage, Addr: t.Node.TransferAddr()})
+	excluded := "no"
+	if len(req.Exclude) > 0 {
+		excluded = strconv.Itoa(len(req.Exclude))
 	}
-	n.blocks.SetIncarnations(o.Pipeline)
-	return o, targets, nil
+	return nil, &dfs.Error{
+		Kind: dfs.Other,
+		Path: req.Path,
+		Msg: fmt.Sprintf("File %s could only be written to %d of the %d %s. "+
+			"There are %d datanode(s) running and %s node(s) are excluded in this operation. %s",
+			req.Path, len(targets), minTargets, requirement, live, excluded, n.describePlacementFailure(placement)),
+	}
 }
 
 // listReopenedPipelineLocked returns the pipeline to log for an append or truncate that reopens the
@@ -190,11 +226,14 @@ func (n *NameNode) listReopenedPipelineLocked(file dfs.InodeID, offset int64) []
 	if len(blocks) == 0 || blocks[0].EC != nil {
 		return nil
 	}
-	return n.blocks.ListReplicaHolders(blocks[0].ID, replicationForNewBlock(n.ns.EffectiveStoragePolicy(file), blocks[0].Replication))
+	replication := replicationForNewBlock(n.ns.EffectiveStoragePolicy(file), blocks[0].Replication)
+	return n.blocks.ListReplicaHolders(blocks[0].ID, replication)
 }
 
 // resolveNewPipelineLocked returns the pipeline to log for an updatePipeline call.
-func (r *request) resolveNewPipelineLocked(file dfs.InodeID, req *protocol.UpdatePipelineRequest) ([]blockrecovery.Member, error) {
+func (r *request) resolveNewPipelineLocked(
+	file dfs.InodeID, req *protocol.UpdatePipelineRequest,
+) ([]blockrecovery.Member, error) {
 	n := r.n
 	open, _ := n.ns.LookupOpenFile(file)
 	pipeline, err := n.blocks.ResolvePipeline(open.Pipeline, req.Nodes, req.Storages)
@@ -207,26 +246,29 @@ func (r *request) resolveNewPipelineLocked(file dfs.InodeID, req *protocol.Updat
 
 // recordNewBlockPipeline passes a new block's pipeline to the block manager and returns the located
 // block. A retried call gets the original DataNodes, as the client may be writing to them.
-func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, targets []protocol.Target) *dfs.LocatedBlock {
+func (n *NameNode) recordNewBlockPipeline(
+	r *request, added *op.AddBlockResult, targets []protocol.Target,
+) *dfs.LocatedBlock {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	stored, ok := n.ns.Block(added.Block.ID)
+
+	stored, needsRecording := n.ns.Block(added.Block.ID)
 	if added.Retried {
 		// For a retried addBlock, reuse the DataNodes that the original call chose.
 		if first := n.blocks.ExpectedLocations(added.Block.ID); len(first) > 0 {
-			targets, ok = first, false
+			targets, needsRecording = first, false
 		}
 	}
 
-	b := &dfs.LocatedBlock{Block: added.Block, PoolID: n.cluster.PoolID, Offset: added.Offset}
+	located := &dfs.LocatedBlock{Block: added.Block, PoolID: n.cluster.PoolID, Offset: added.Offset}
 	open, _ := n.ns.LookupOpenFile(stored.File)
 	if added.Retried && stored.EC == nil && open.Pipeline != nil {
 		// Another NameNode may have served that call. Lease recovery relies on the logged pipeline.
-		b.Locs = n.blocks.LocatePipeline(open.Pipeline)
-		return b
+		located.Locs = n.blocks.LocatePipeline(open.Pipeline)
+		return located
 	}
 
-	if ok {
+	if needsRecording {
 		n.blocks.BlockAllocated(r.now, added.Block, targets)
 		n.blocks.RecordOpeningCall(added.Block.ID, r.c.ID)
 		if added.Completed.ID != 0 {
@@ -235,16 +277,18 @@ func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, 
 	}
 
 	if stored.EC != nil {
-		n.blocks.LocateBlockGroup(b, stored.EC, netip.Addr{})
+		n.blocks.LocateBlockGroup(located, stored.EC, netip.Addr{})
 	} else {
-		b.Locs = n.blocks.TargetsToLocations(targets)
+		located.Locs = n.blocks.TargetsToLocations(targets)
 	}
-	return b
+	return located
 }
 
 // AbandonBlock removes a block whose pipeline could not be set up. As in HDFS, a block group is
 // kept, and its writer continues with the remaining internal blocks.
-func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.Block, path, holder string, file dfs.InodeID) error {
+func (n *NameNode) AbandonBlock(
+	ctx context.Context, c *protocol.Caller, b dfs.Block, path, holder string, file dfs.InodeID,
+) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
@@ -252,28 +296,35 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 	defer n.endRequest(r)
 
 	_, err = n.mutateNamespace(ctx, r, opAbandonBlock, path, func(r *request) (op.Op, error) {
-		f, err := r.resolveOpenFileLocked(path, file, holder)
-		if err != nil || f.EC != nil {
-			return nil, err
-		}
-		if stored, ok := n.ns.Block(b.ID); ok {
-			b.GenStamp = resolveWriterGenStamp(b, stored.Block)
-		}
-
-		last, _ := n.ns.LastBlock(f.ID)
-		open, _ := n.ns.LookupOpenFile(f.ID)
-		if last.ID == b.ID && open.BindingLength > 0 {
-			return nil, dfs.Errorf(dfs.Other,
-				"Cannot abandon block %s of %s: it has bytes from before the append. "+strayCallAdvice, b, path)
-		}
-
-		if last.ID == b.ID && last.Length > 0 {
-			// As in HDFS, the writer may still name this block when it closes the file.
-			n.discardedBlock.Store(int64(b.ID))
-		}
-		return &op.AbandonBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Block: b}, nil
+		return r.prepareAbandonBlockLocked(b, path, holder, file)
 	})
 	return err
+}
+
+// prepareAbandonBlockLocked validates an abandonBlock request. It returns no edit for a striped
+// file.
+func (r *request) prepareAbandonBlockLocked(b dfs.Block, path, holder string, id dfs.InodeID) (op.Op, error) {
+	n := r.n
+	file, err := r.resolveOpenFileLocked(path, id, holder)
+	if err != nil || file.EC != nil {
+		return nil, err
+	}
+	if stored, ok := n.ns.Block(b.ID); ok {
+		b.GenStamp = resolveWriterGenStamp(b, stored.Block)
+	}
+
+	last, _ := n.ns.LastBlock(file.ID)
+	open, _ := n.ns.LookupOpenFile(file.ID)
+	if last.ID == b.ID && open.BindingLength > 0 {
+		return nil, dfs.Errorf(dfs.Other,
+			"Cannot abandon block %s of %s: it has bytes from before the append. "+strayCallAdvice, b, path)
+	}
+
+	if last.ID == b.ID && last.Length > 0 {
+		// As in HDFS, the writer may still name this block when it closes the file.
+		n.discardedBlock.Store(int64(b.ID))
+	}
+	return &op.AbandonBlock{Head: r.newIdempotentOpHeader(0), File: file.ID, Holder: holder, Block: b}, nil
 }
 
 // resolveWriterGenStamp returns the generation stamp by which the namespace knows a writer's block.
@@ -293,19 +344,25 @@ func (r *request) validatePipelineRecoveryLocked(b dfs.Block, holder string) (op
 	if !ok {
 		return stored, &dfs.Error{Kind: dfs.Other, Msg: b.String() + " does not exist or is not under construction"}
 	}
+
 	open, ok := r.n.ns.LookupOpenFile(stored.File)
 	if !ok || stored.State == protocol.BlockCompleted {
 		return stored, &dfs.Error{Kind: dfs.Other, Msg: b.String() + " does not exist or is not under construction"}
 	}
 	if open.Holder != holder {
-		return stored, &dfs.Error{Kind: dfs.LeaseExpired, Msg: "Lease mismatch: " + b.String() + " is accessed by a non lease holder " + holder}
+		return stored, &dfs.Error{
+			Kind: dfs.LeaseExpired,
+			Msg:  "Lease mismatch: " + b.String() + " is accessed by a non lease holder " + holder,
+		}
 	}
 	return stored, r.checkBlockWriteAccessLocked(stored.File)
 }
 
 // UpdateBlockForPipeline allocates a new generation stamp for pipeline recovery. The block keeps
 // its old stamp until UpdatePipeline, so its replicas stay valid if the client dies in between.
-func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Caller, b dfs.Block, holder string) (*dfs.LocatedBlock, error) {
+func (n *NameNode) UpdateBlockForPipeline(
+	ctx context.Context, c *protocol.Caller, b dfs.Block, holder string,
+) (*dfs.LocatedBlock, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -359,7 +416,9 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 //	UpdateBlockForPipeline   the client gets 9; the block still has 7
 //	client                   reconnects to A and B; their replicas get 9
 //	UpdatePipeline           the block has 9; C's replica with 7 is stale
-func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error {
+func (n *NameNode) UpdatePipeline(
+	ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest,
+) error {
 	removeAdvice(req.Storages)
 	if err := checkPipeline(req.Nodes, req.Storages); err != nil {
 		return err
@@ -379,46 +438,7 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 	}
 
 	_, err = n.mutateNamespace(ctx, r, opUpdatePipeline.onBlock(req.Old), "", func(r *request) (op.Op, error) {
-		stored, err := r.validatePipelineRecoveryLocked(req.Old, req.Holder)
-		if err != nil {
-			return nil, err
-		}
-		if stored.EC != nil && len(req.Nodes) != stored.EC.TotalUnits() {
-			return nil, dfs.Errorf(
-				dfs.IllegalArgument,
-				"The new pipeline of block group %s has %d entries, but %s needs %d: one for each internal block, and an empty one for each that has failed",
-				req.Old,
-				len(req.Nodes),
-				stored.EC,
-				stored.EC.TotalUnits(),
-			)
-		}
-
-		pipeline, err := r.resolveNewPipelineLocked(stored.File, req)
-		if err != nil {
-			return nil, err
-		}
-		if least := int(n.cfg.Files.MinReplication); stored.EC == nil && len(pipeline) < least {
-			return nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only %d DataNode(s) left, but "+
-				"dfs.namenode.replication.min is %d. The others may be down or full: run fs status.", req.Old, len(pipeline), least)
-		}
-		if !isSafe {
-			return nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only one DataNode left, although "+
-				"another could join. To get a full pipeline, recover the lease of %s and reopen the file.",
-				req.Old, n.ns.ShortPath(stored.File))
-		}
-
-		updated := n.removePaddingLocked(stored.File, req.New)
-		if open, _ := n.ns.LookupOpenFile(stored.File); updated.Length < open.BindingLength {
-			return nil, dfs.Errorf(dfs.Other, "Update %s (size=%d) to a smaller size block %s (size=%d)",
-				stored.Block, stored.Length, updated, updated.Length)
-		}
-		// LogFlushedLengths can log bytes whose acknowledgment never reached the writer, which is
-		// about to resend them.
-		updated.Length = max(updated.Length, stored.Length)
-		return &op.UpdateBlocks{Head: r.newAtMostOnceOpHeader(0), File: stored.File, Holder: req.Holder,
-			Action: op.BlockPipeline, Old: resolveWriterGenStamp(req.Old, stored.Block),
-			Block: updated, Pipeline: pipeline}, nil
+		return r.prepareUpdatePipelineLocked(req, isSafe)
 	})
 	if err != nil || r.cached {
 		return err
@@ -432,6 +452,56 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 	return nil
 }
 
+// prepareUpdatePipelineLocked validates an updatePipeline request and returns its edit. isSafe is
+// false if the writer would needlessly go on with a single DataNode.
+func (r *request) prepareUpdatePipelineLocked(req *protocol.UpdatePipelineRequest, isSafe bool) (op.Op, error) {
+	n := r.n
+	stored, err := r.validatePipelineRecoveryLocked(req.Old, req.Holder)
+	if err != nil {
+		return nil, err
+	}
+	if stored.EC != nil && len(req.Nodes) != stored.EC.TotalUnits() {
+		return nil, dfs.Errorf(dfs.IllegalArgument,
+			"The new pipeline of block group %s has %d entries, but %s needs %d: "+
+				"one for each internal block, and an empty one for each that has failed",
+			req.Old, len(req.Nodes), stored.EC, stored.EC.TotalUnits())
+	}
+
+	pipeline, err := r.resolveNewPipelineLocked(stored.File, req)
+	if err != nil {
+		return nil, err
+	}
+	if minNodes := int(n.cfg.Files.MinReplication); stored.EC == nil && len(pipeline) < minNodes {
+		return nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only %d DataNode(s) left, but "+
+			"dfs.namenode.replication.min is %d. The others may be down or full: run fs status.",
+			req.Old, len(pipeline), minNodes)
+	}
+	if !isSafe {
+		return nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only one DataNode left, although "+
+			"another could join. To get a full pipeline, recover the lease of %s and reopen the file.",
+			req.Old, n.ns.ShortPath(stored.File))
+	}
+
+	updated := n.removePaddingLocked(stored.File, req.New)
+	if open, _ := n.ns.LookupOpenFile(stored.File); updated.Length < open.BindingLength {
+		return nil, dfs.Errorf(dfs.Other, "Update %s (size=%d) to a smaller size block %s (size=%d)",
+			stored.Block, stored.Length, updated, updated.Length)
+	}
+	// LogFlushedLengths can log bytes whose acknowledgment never reached the writer, which is
+	// about to resend them.
+	updated.Length = max(updated.Length, stored.Length)
+
+	return &op.UpdateBlocks{
+		Head:     r.newAtMostOnceOpHeader(0),
+		File:     stored.File,
+		Holder:   req.Holder,
+		Action:   op.BlockPipeline,
+		Old:      resolveWriterGenStamp(req.Old, stored.Block),
+		Block:    updated,
+		Pipeline: pipeline,
+	}, nil
+}
+
 // ReportBadBlocks schedules verification of replicas that a client found corrupt. It ignores blocks
 // that the client may not read. As in HDFS, the result does not reveal whether a block exists.
 func (n *NameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, blocks []protocol.BadBlock) error {
@@ -442,25 +512,26 @@ func (n *NameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, bloc
 	defer n.endRequest(r)
 
 	replicas := 0
-	for _, b := range blocks {
-		replicas += max(1, len(b.Nodes))
+	for _, bad := range blocks {
+		replicas += max(1, len(bad.Nodes))
 	}
 
 	logged := 0
-	for _, b := range blocks {
+	for _, bad := range blocks {
 		if err := ctx.Err(); err != nil {
 			return &dfs.Error{Kind: dfs.Canceled, Err: err}
 		}
+
 		n.nsMu.RLock() // for one block at a time, because the list may be long
-		if r.canAccessBlockLocked(b.Block.ID, dfs.Read) {
-			trusted := r.canAccessBlockLocked(b.Block.ID, dfs.Write)
-			for _, node := range b.Nodes {
+		if r.canAccessBlockLocked(bad.Block.ID, dfs.Read) {
+			trusted := r.canAccessBlockLocked(bad.Block.ID, dfs.Write)
+			for _, node := range bad.Nodes {
 				logged++
 				if logged <= maxLoggedReplicas {
-					n.log.Warn("client reported a corrupt replica", "block", b.Block.String(),
+					n.log.Warn("client reported a corrupt replica", "block", bad.Block.String(),
 						"datanode", fmt.Sprintf("%.64s", node.IP), "user", c.User, "replicas", replicas)
 				}
-				n.blocks.ReportSuspectReplica(n.now(), b.Block, node.UUID, trusted)
+				n.blocks.ReportSuspectReplica(n.now(), bad.Block, node.UUID, trusted)
 			}
 		}
 		n.nsMu.RUnlock()
@@ -477,6 +548,7 @@ func (r *request) canAccessBlockLocked(id dfs.BlockID, want dfs.Access) bool {
 	if b.Kind != protocol.BlockOfFile {
 		return false
 	}
+
 	r.n.health.locateFileLocked(&b)
 	if r.admitPathOfInodeLocked(b.File) != nil {
 		return false

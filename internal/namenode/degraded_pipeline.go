@@ -16,9 +16,9 @@ import (
 	"redoubt/internal/security/token"
 )
 
-// One missing DataNode must stop no write. But once Hadoop's client has appended to or flushed a file
-// with three replicas, it insists on replacing a failed DataNode, and it never asks for that one
-// again. On a cluster without a spare, the NameNode therefore adapts its responses:
+// One missing DataNode must stop no write. But once Hadoop's client has appended to or flushed a
+// file with three replicas, it insists on replacing a failed DataNode, and it never asks for that
+// one again. On a cluster without a spare, the NameNode therefore adapts its responses:
 //
 //	append                  reports a lower replication if a DataNode is missing already
 //	getAdditionalDatanode   waits for the failed DataNode until it is stale, and offers it again
@@ -34,29 +34,35 @@ import (
 // dataNodePollInterval is how often a call that waits for a DataNode checks its state.
 const dataNodePollInterval = 100 * time.Millisecond
 
-// planAppend chooses the pipeline and the replication for an append to a's last block.
-func (n *NameNode) planAppend(ctx context.Context, a *op.AppendResult, flags uint32) blockmanager.AppendPlan {
-	isForeign := flags&protocol.CreateFlagTrueReplication == 0
+// planAppend chooses the pipeline and the replication for an append to a file's last block.
+func (n *NameNode) planAppend(
+	ctx context.Context, appended *op.AppendResult, flags uint32,
+) blockmanager.AppendPlan {
+	isForeignClient := flags&protocol.CreateFlagTrueReplication == 0
 	req := blockmanager.AppendRequest{
-		Block: a.Last.ID, BlockSize: a.Status.BlockSize, CanDegrade: !isForeign || !n.cfg.Files.NoDegradedAppends,
-		Began: n.now(),
+		Block:      appended.Last.ID,
+		BlockSize:  appended.Status.BlockSize,
+		CanDegrade: !isForeignClient || !n.cfg.Files.NoDegradedAppends,
+		Began:      n.now(),
 	}
 	makePlan := func() blockmanager.AppendPlan {
 		n.nsMu.RLock()
 		defer n.nsMu.RUnlock()
 		return n.blocks.PlanAppend(n.now(), req)
 	}
+
 	plan := makePlan()
-	for isForeign && plan.ShouldWait {
+	for isForeignClient && plan.ShouldWait {
 		fairqueue.StepAside(ctx)
 		if fairqueue.HoldsSlot(ctx) || backoff.Sleep(ctx, dataNodePollInterval) != nil || n.CheckActive() != nil {
 			break
 		}
 		plan = makePlan()
 	}
-	if !isForeign || !req.CanDegrade || len(plan.Critical) == 0 || n.cfg.Dial == nil {
+	if !isForeignClient || !req.CanDegrade || len(plan.Critical) == 0 || n.cfg.Dial == nil {
 		return plan
 	}
+
 	// The replication cannot be lowered later, and a machine may have vanished since its heartbeat.
 	fairqueue.StepAside(ctx)
 	var waits sync.WaitGroup
@@ -72,6 +78,7 @@ func (n *NameNode) planAppend(ctx context.Context, a *op.AppendResult, flags uin
 func (n *NameNode) awaitSignOfLife(ctx context.Context, node dfs.DataNodeID) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	go func() {
 		defer cancel()
 		conn, err := n.cfg.Dial(ctx, node.TransferAddr())
@@ -83,6 +90,7 @@ func (n *NameNode) awaitSignOfLife(ctx context.Context, node dfs.DataNodeID) {
 			_, _ = conn.Read(make([]byte, 1)) // a process that is not frozen closes its end
 		}
 	}()
+
 	for began := n.now(); n.blocks.IsPresumedAlive(n.now(), node.UUID, began); {
 		if backoff.Sleep(ctx, dataNodePollInterval) != nil {
 			return
@@ -101,18 +109,21 @@ func (n *NameNode) isNeedlessSingleCopyLocked(req *protocol.UpdatePipelineReques
 
 	// With fewer replicas or DataNodes, a stream needs a single copy to outlast any restart.
 	stored, _ := n.ns.Block(req.Old.ID)
-	f, _ := n.ns.Inode(stored.File)
-	if f.EC != nil || f.Replication < 3 || n.blocks.CountUnretiredNodes() < 3 {
+	file, _ := n.ns.Inode(stored.File)
+	if file.EC != nil || file.Replication < 3 || n.blocks.CountUnretiredNodes() < 3 {
 		return false
 	}
 
 	// The recovery of a close has finished the block, so the NameNode will replicate it.
-	if n.blocks.CountFinalizedReplicas(n.removePaddingLocked(f.ID, req.New)) > 0 {
+	if n.blocks.CountFinalizedReplicas(n.removePaddingLocked(file.ID, req.New)) > 0 {
 		return false
 	}
 
 	return n.blocks.HasUntriedSpare(n.now(), stored.ID, blockmanager.PlaceRequest{
-		Count: 1, Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Existing: req.Nodes,
+		Count:    1,
+		Size:     file.BlockSize,
+		Policy:   n.ns.EffectiveStoragePolicy(file.ID),
+		Existing: req.Nodes,
 	})
 }
 
@@ -135,7 +146,9 @@ func (n *NameNode) omitRestartedNodes(req *protocol.AddBlockRequest) (excluded [
 // node learns just that.
 //
 // Unless req.NoWait is set, the call can take as long as a DataNode needs to become stale.
-func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
+func (n *NameNode) AdditionalDatanode(
+	ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest,
+) (*dfs.LocatedBlock, error) {
 	if err := checkPipelineLength(max(len(req.Existing), req.Count)); err != nil {
 		return nil, err
 	}
@@ -144,11 +157,12 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, r
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	removeAdvice(req.Storages)
 	for canWait := !req.NoWait; ; {
-		b, shouldWait, err := r.extendPipeline(req, canWait)
+		located, shouldWait, err := r.extendPipeline(req, canWait)
 		if !shouldWait {
-			return b, err
+			return located, err
 		}
 		fairqueue.StepAside(ctx)
 		select {
@@ -162,13 +176,15 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, r
 	}
 }
 
-// extendPipeline makes one attempt to serve AdditionalDatanode.
+// extendPipeline makes one attempt to serve AdditionalDatanode. If canWait is set, it may return no
+// block and ask the caller to wait for a DataNode and try again.
 func (r *request) extendPipeline(
 	req *protocol.AdditionalDatanodeRequest, canWait bool,
 ) (_ *dfs.LocatedBlock, shouldWait bool, _ error) {
 	n := r.n
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
+
 	now := n.now()
 	if err := n.safeMode.RejectIfInSafeMode("add datanode to", req.Path, now); err != nil {
 		return nil, false, err
@@ -177,41 +193,60 @@ func (r *request) extendPipeline(
 	if err != nil {
 		return nil, false, err
 	}
-	f, ok := n.ns.Inode(stored.File)
+	file, ok := n.ns.Inode(stored.File)
 	if !ok {
 		return nil, false, fileNotFoundError(req.Path)
 	}
-	b := &dfs.LocatedBlock{Block: req.Block, PoolID: n.cluster.PoolID, Offset: stored.Offset, Locs: n.locateSurvivors(req)}
-	padding := n.computePaddingLocked(f.ID, b.ID)
-	b.Length = max(b.Length, padding+stored.Length)
-	if req.Count == 0 {
-		return r.attachPaddedBlockToken(b, token.ModeCopy, padding), false, nil
+
+	// Start with the surviving members, which is all that a request for no new DataNode gets.
+	located := &dfs.LocatedBlock{
+		Block:  req.Block,
+		PoolID: n.cluster.PoolID,
+		Offset: stored.Offset,
+		Locs:   n.locateSurvivors(req),
 	}
+	padding := n.computePaddingLocked(file.ID, located.ID)
+	located.Length = max(located.Length, padding+stored.Length)
+	if req.Count == 0 {
+		return r.attachPaddedBlockToken(located, token.ModeCopy, padding), false, nil
+	}
+
 	// Hadoop's client would see no addition in a response that lacks a member.
-	if len(b.Locs) < len(req.Existing) && now.Sub(n.active.activeSince()) < reportGracePeriod {
+	if len(located.Locs) < len(req.Existing) && now.Sub(n.active.activeSince()) < reportGracePeriod {
 		return nil, false, dfs.Errorf(dfs.Retriable,
 			"A DataNode of the pipeline has not registered yet with this NameNode, which has just become active")
 	}
-	choice := blockmanager.ReplacementRequest{Block: req.Block, CanWait: canWait, PlaceRequest: blockmanager.PlaceRequest{
-		Count: req.Count, Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Writer: r.clientAddrForPlacement(0),
-		Exclude: req.Exclude, Existing: req.Existing, NoHadoop: padding != 0,
-	}}
-	if !req.NoWait {
-		choice.FailedAt = r.now
+
+	replacement := blockmanager.ReplacementRequest{
+		Block:   req.Block,
+		CanWait: canWait,
+		PlaceRequest: blockmanager.PlaceRequest{
+			Count:    req.Count,
+			Size:     file.BlockSize,
+			Policy:   n.ns.EffectiveStoragePolicy(file.ID),
+			Writer:   r.clientAddrForPlacement(0),
+			Exclude:  req.Exclude,
+			Existing: req.Existing,
+			NoHadoop: padding != 0,
+		},
 	}
-	chosen := n.blocks.ChooseReplacements(now, &choice)
+	if !req.NoWait {
+		replacement.FailedAt = r.now
+	}
+	chosen := n.blocks.ChooseReplacements(now, &replacement)
 	if chosen.ShouldWait {
 		return nil, true, nil
 	}
+
 	for _, loc := range n.blocks.TargetsToLocations(chosen.Targets) {
 		loc.Suspect = chosen.IsLastResort
-		b.Locs = append(b.Locs, loc)
+		located.Locs = append(located.Locs, loc)
 	}
-	b.MissingNodes = uint32(chosen.MissingNodes)
-	if len(chosen.Targets) == 0 && len(b.Locs) > 0 && !req.NoWait {
-		b.Locs[0].Storage += bestEffortAdvice
+	located.MissingNodes = uint32(chosen.MissingNodes)
+	if len(chosen.Targets) == 0 && len(located.Locs) > 0 && !req.NoWait {
+		located.Locs[0].Storage += bestEffortAdvice
 	}
-	return r.attachPaddedBlockToken(b, token.ModeCopy, padding), false, nil
+	return r.attachPaddedBlockToken(located, token.ModeCopy, padding), false, nil
 }
 
 // locateSurvivors returns the locations of a pipeline's remaining members that have registered.
@@ -220,13 +255,15 @@ func (n *NameNode) locateSurvivors(req *protocol.AdditionalDatanodeRequest) []df
 	known := n.blocks.ExpectedLocations(req.Block.ID)
 	for i, node := range req.Existing {
 		targets[i] = protocol.Target{Node: node, Type: dfs.StorageDisk}
-		if j := slices.IndexFunc(known, func(t protocol.Target) bool { return t.Node.UUID == node.UUID }); j >= 0 {
+		isNode := func(t protocol.Target) bool { return t.Node.UUID == node.UUID }
+		if j := slices.IndexFunc(known, isNode); j >= 0 {
 			targets[i] = known[j]
 		}
 		if i < len(req.Storages) && req.Storages[i] != "" {
 			targets[i].Storage = req.Storages[i]
 		}
 	}
+
 	locs := n.blocks.TargetsToLocations(targets)
 	n.blocks.MarkIsolatedMembers(n.now(), locs)
 	return locs

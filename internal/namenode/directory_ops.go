@@ -16,53 +16,76 @@ import (
 // Mkdirs creates a directory and, if req.CreateParent is set, its missing ancestors. If the
 // directory already exists, it succeeds and needs only traverse permission.
 func (n *NameNode) Mkdirs(ctx context.Context, c *protocol.Caller, req *protocol.MkdirsRequest) (bool, error) {
-	path := req.Path
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return false, err
 	}
 	defer n.endRequest(r)
-	if err := validateNewInodePath("mkdirs", path); err != nil {
+
+	if err := validateNewInodePath("mkdirs", req.Path); err != nil {
 		return false, err
 	}
+
 	exists := false
-	result, err := n.mutateNamespace(ctx, r, opMkdirs, path, func(r *request) (op.Op, error) {
-		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Create: true}); err != nil {
-			return nil, err
-		}
-		w := &r.walk
-		if d := w.Last(); d != nil {
-			if !d.IsDir() {
-				return nil, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Path is not a directory: " + path}
-			}
-			exists = true
-			return nil, nil
-		}
-		if err := r.who.CheckPermission(w, permission.RequiredAccess{Ancestor: dfs.Write, Create: true}); err != nil {
-			return nil, err
-		}
-		k := len(w.Inodes)
-		if !req.CreateParent && k < len(w.Names) {
-			return nil, parentNotFoundError(w)
-		}
-		if err := cmp.Or(r.checkObjectLimitLocked(), r.validateNewPathComponents(w, path)); err != nil {
-			return nil, err
-		}
-		if above := &w.Inodes[k-1]; !above.HasACL { // with no ACL to inherit, the new directory's mode is known now
-			r.resultPerms = audit.Rights{Owner: r.who.User, Group: above.Group, Mode: req.Mode & dfs.ModeMask}
-		}
-		// Use the retry cache, although HDFS treats mkdirs as idempotent: a retry must not recreate
-		// a directory that another client has since deleted or renamed.
-		return &op.Mkdirs{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, k)), Parent: w.Inodes[k-1].ID, Names: w.Names[k-1:],
-			Mode: r.chooseModeLocked(req.Mode, req.Unmasked, req.HasUnmasked), Owner: r.who.User, CreateParent: req.CreateParent,
-			Unmasked: req.Unmasked & dfs.ModeMask, HasUnmasked: req.HasUnmasked && !n.cfg.Attrs.MaskInherited}, nil
+	result, err := n.mutateNamespace(ctx, r, opMkdirs, req.Path, func(r *request) (op.Op, error) {
+		edit, err := r.prepareMkdirsLocked(req)
+		exists = edit == nil && err == nil
+		return edit, err
 	})
-	r.auditWithStatus(err, opMkdirs.name, path)
+	r.auditWithStatus(err, opMkdirs.name, req.Path)
 	if err != nil {
 		return false, err
 	}
+
 	created, _ := result.(bool)
 	return created || exists, nil
+}
+
+// prepareMkdirsLocked validates a mkdirs request. It returns no edit if the directory exists.
+func (r *request) prepareMkdirsLocked(req *protocol.MkdirsRequest) (op.Op, error) {
+	path := req.Path
+	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Create: true}); err != nil {
+		return nil, err
+	}
+	walk := &r.walk
+	if existing := walk.Last(); existing != nil {
+		if !existing.IsDir() {
+			return nil, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Path is not a directory: " + path}
+		}
+		return nil, nil
+	}
+
+	// The new directories go below the deepest ancestor that exists.
+	access := permission.RequiredAccess{Ancestor: dfs.Write, Create: true}
+	if err := r.who.CheckPermission(walk, access); err != nil {
+		return nil, err
+	}
+	depth := len(walk.Inodes)
+	if !req.CreateParent && depth < len(walk.Names) {
+		return nil, parentNotFoundError(walk)
+	}
+	if err := cmp.Or(r.checkObjectLimitLocked(), r.validateNewPathComponents(walk, path)); err != nil {
+		return nil, err
+	}
+
+	// With no ACL to inherit, the mode for the audit log is known already.
+	ancestor := &walk.Inodes[depth-1]
+	if !ancestor.HasACL {
+		r.resultPerms = audit.Rights{Owner: r.who.User, Group: ancestor.Group, Mode: req.Mode & dfs.ModeMask}
+	}
+
+	// Use the retry cache, although HDFS treats mkdirs as idempotent: a retry must not recreate
+	// a directory that another client has since deleted or renamed.
+	return &op.Mkdirs{
+		Head:         r.newAtMostOnceOpHeader(r.pathPermissionsHash(walk, depth)),
+		Parent:       ancestor.ID,
+		Names:        walk.Names[depth-1:],
+		CreateParent: req.CreateParent,
+		Owner:        r.who.User,
+		Mode:         r.chooseModeLocked(req.Mode, req.Unmasked, req.HasUnmasked),
+		Unmasked:     req.Unmasked & dfs.ModeMask,
+		HasUnmasked:  req.HasUnmasked && !r.n.cfg.Attrs.MaskInherited,
+	}, nil
 }
 
 // Delete deletes a file or directory. It returns false if path does not exist or is the root.
@@ -72,51 +95,68 @@ func (n *NameNode) Delete(ctx context.Context, c *protocol.Caller, path string, 
 		return false, err
 	}
 	defer n.endRequest(r)
+
 	if recursive {
-		n.restorePoints.createRestorePointBeforeDelete(ctx, func() bool {
+		isNonEmptyDir := func() bool {
 			err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Parent: dfs.Write})
 			dir := r.walk.Last()
 			return err == nil && dir != nil && dir.IsDir() && dir.Children > 0 && !dir.ID.InSnapshot()
-		})
+		}
+		n.restorePoints.createRestorePointBeforeDelete(ctx, isNonEmptyDir)
 	}
+
 	result, err := n.mutateNamespace(ctx, r, opDelete, path, func(r *request) (op.Op, error) {
-		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Parent: dfs.Write}); err != nil {
-			return nil, err
-		}
-		w := &r.walk
-		ino := w.Last()
-		if ino == nil {
-			return nil, nil
-		}
-		epoch, err := r.checkDeletableLocked(ctx, ino)
-		if err != nil {
-			return nil, err
-		}
-		if ino.IsDir() && ino.Children > 0 && !recursive {
-			return nil, &dfs.Error{Kind: dfs.NotEmpty, Path: path, Msg: path + " is non empty"}
-		}
-		if err := r.checkProtectedDirsLocked(w); err != nil {
-			return nil, err
-		}
-		if len(w.Names) == 0 {
-			return nil, nil
-		}
-		return &op.Delete{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, len(w.Inodes))), Parent: w.Parent().ID,
-			Name: w.Names[len(w.Names)-1], Target: ino.ID, Recursive: recursive, Epoch: epoch}, nil
+		return r.prepareDeleteLocked(ctx, path, recursive)
 	})
 	r.addAuditEntry(err, opDelete.name, path, "", nil)
-	d, _ := result.(*op.DeleteResult)
-	if err != nil || d == nil {
+	deleted, _ := result.(*op.DeleteResult)
+	if err != nil || deleted == nil {
 		return false, err
 	}
-	n.leases.releaseDeletedFileLeases(ctx, d.Files)
-	if d.Pending {
+
+	n.leases.releaseDeletedFileLeases(ctx, deleted.Files)
+	if deleted.Pending {
 		n.wakeDeletedInodeCleanup()
 	}
-	return d.OK, nil
+	return deleted.OK, nil
 }
 
-// Concat moves the blocks of sources to the end of target and removes the sources.
+// prepareDeleteLocked validates a delete. It returns no edit if path does not exist or is the root.
+func (r *request) prepareDeleteLocked(ctx context.Context, path string, recursive bool) (op.Op, error) {
+	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Parent: dfs.Write}); err != nil {
+		return nil, err
+	}
+	walk := &r.walk
+	target := walk.Last()
+	if target == nil {
+		return nil, nil
+	}
+
+	epoch, err := r.checkDeletableLocked(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	if target.IsDir() && target.Children > 0 && !recursive {
+		return nil, &dfs.Error{Kind: dfs.NotEmpty, Path: path, Msg: path + " is non empty"}
+	}
+	if err := r.checkProtectedDirsLocked(walk); err != nil {
+		return nil, err
+	}
+	if len(walk.Names) == 0 { // the root
+		return nil, nil
+	}
+
+	return &op.Delete{
+		Head:      r.newAtMostOnceOpHeader(r.pathPermissionsHash(walk, len(walk.Inodes))),
+		Parent:    walk.Parent().ID,
+		Name:      walk.Names[len(walk.Names)-1],
+		Target:    target.ID,
+		Recursive: recursive,
+		Epoch:     epoch,
+	}, nil
+}
+
+// Concat moves the blocks of sources to the end of the file at path, and removes the sources.
 func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, sources []string) error {
 	if len(sources) == 0 {
 		return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "No sources given"}
@@ -124,41 +164,62 @@ func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, 
 	// A path with an inode ID can stand for one of any depth, and all are resolved under one lock.
 	for _, p := range append([]string{path}, sources...) {
 		var buf [16]string
-		if names, _ := dfs.AppendPathComponents(buf[:0], p); len(names) > 1 && names[0] == reservedName && names[1] == ".inodes" {
-			return &dfs.Error{Kind: dfs.Other, Path: p, Msg: "Concat operation doesn't support .reserved relative path : " + p}
+		names, _ := dfs.AppendPathComponents(buf[:0], p)
+		if len(names) > 1 && names[0] == reservedName && names[1] == ".inodes" {
+			return &dfs.Error{
+				Kind: dfs.Other,
+				Path: p,
+				Msg:  "Concat operation doesn't support .reserved relative path : " + p,
+			}
 		}
 	}
+
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
 	}
 	defer n.endRequest(r)
+
 	_, err = n.mutateNamespace(ctx, r, opConcat, path, func(r *request) (op.Op, error) {
-		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
-			return nil, err
-		}
-		target, err := requireFileInode(&r.walk, path)
-		switch {
-		case err != nil:
-			return nil, err
-		case zones.FindZone(n.ns, r.walk.Inodes).ID != 0: // encrypted files can't be joined: each has its own key
-			return nil, dfs.Errorf(dfs.IllegalArgument, "concat can not be called for files in an encryption zone.")
-		case target.UnderConstruction:
-			return nil, namespace.OpenConcatTargetError(path)
-		}
-		o := &op.Concat{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), Target: target.ID}
-		for _, src := range sources {
-			if err := r.resolveAndCheckAccessLocked(src, permission.RequiredAccess{Target: dfs.Read, Parent: dfs.Write}); err != nil {
-				return nil, err
-			}
-			f, err := requireFileInode(&r.walk, src)
-			if err != nil {
-				return nil, err
-			}
-			o.Sources = append(o.Sources, f.ID)
-		}
-		return o, nil
+		return r.prepareConcatLocked(path, sources)
 	})
 	r.addAuditEntry(err, opConcat.name, sources[0], path, nil)
 	return err
+}
+
+// prepareConcatLocked checks the caller's access to the target and the sources of a concat, and
+// returns its edit.
+func (r *request) prepareConcatLocked(path string, sources []string) (op.Op, error) {
+	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
+		return nil, err
+	}
+	target, err := requireFileInode(&r.walk, path)
+	switch {
+	case err != nil:
+		return nil, err
+	case zones.FindZone(r.n.ns, r.walk.Inodes).ID != 0:
+		// Encrypted files can't be joined, because each has its own key.
+		return nil, dfs.Errorf(dfs.IllegalArgument, "concat can not be called for files in an encryption zone.")
+	case target.UnderConstruction:
+		return nil, namespace.OpenConcatTargetError(path)
+	}
+
+	// Begin the edit now, because resolving a source overwrites r.walk.
+	edit := &op.Concat{
+		Head:   r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
+		Target: target.ID,
+	}
+
+	sourceAccess := permission.RequiredAccess{Target: dfs.Read, Parent: dfs.Write}
+	for _, source := range sources {
+		if err := r.resolveAndCheckAccessLocked(source, sourceAccess); err != nil {
+			return nil, err
+		}
+		file, err := requireFileInode(&r.walk, source)
+		if err != nil {
+			return nil, err
+		}
+		edit.Sources = append(edit.Sources, file.ID)
+	}
+	return edit, nil
 }

@@ -19,13 +19,15 @@ const zonesPageSize = 100
 // CreateZone makes an empty directory an encryption zone. It requires superuser privilege.
 func (n *NameNode) CreateZone(ctx context.Context, c *protocol.Caller, path, keyName string) (err error) {
 	if n.zones == nil {
-		return dfs.Errorf(dfs.Other, "Can't create an encryption zone for %s since no key provider is available.", path)
+		return dfs.Errorf(dfs.Other,
+			"Can't create an encryption zone for %s since no key provider is available.", path)
 	}
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
 	}
 	defer n.endRequest(r)
+
 	defer func() { r.auditWithStatus(err, opCreateZone.name, path) }()
 	if err := r.requireSuperuser(opCreateZone.name); err != nil {
 		return err
@@ -34,21 +36,30 @@ func (n *NameNode) CreateZone(ctx context.Context, c *protocol.Caller, path, key
 	if err != nil {
 		return err
 	}
+
 	_, err = n.mutateNamespace(ctx, r, opCreateZone, path, func(r *request) (op.Op, error) {
-		dir, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{})
-		switch {
-		case err != nil:
-			return nil, err
-		case !dir.IsDir():
-			return nil, dfs.Errorf(dfs.Other, "Attempt to create an encryption zone for a file.")
-		case zones.FindZone(n.ns, r.walk.Inodes).ID == dir.ID:
-			return nil, dfs.Errorf(dfs.Other, "Directory %s is already an encryption zone.", path)
-		}
-		o := zone.NewSetXAttrOp(r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), dir.ID)
-		o.Flags |= op.XAttrRequireEmptyDir
-		return o, nil
+		return r.prepareCreateZoneLocked(path, zone)
 	})
 	return err
+}
+
+// prepareCreateZoneLocked returns the edit that makes the directory at path the root of zone. The
+// edit fails unless the directory is empty.
+func (r *request) prepareCreateZoneLocked(path string, zone zones.Zone) (op.Op, error) {
+	dir, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{})
+	switch {
+	case err != nil:
+		return nil, err
+	case !dir.IsDir():
+		return nil, dfs.Errorf(dfs.Other, "Attempt to create an encryption zone for a file.")
+	case zones.FindZone(r.n.ns, r.walk.Inodes).ID == dir.ID:
+		return nil, dfs.Errorf(dfs.Other, "Directory %s is already an encryption zone.", path)
+	}
+
+	head := r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes)))
+	edit := zone.NewSetXAttrOp(head, dir.ID)
+	edit.Flags |= op.XAttrRequireEmptyDir
+	return edit, nil
 }
 
 // ZoneForPath returns the encryption zone that contains path, or nil. The path need not exist. cmd
@@ -58,15 +69,17 @@ func (n *NameNode) ZoneForPath(c *protocol.Caller, cmd, path string) (zone *dfs.
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
 			return err
 		}
-		f := zones.FindZone(n.ns, r.walk.Inodes)
-		if f.ID == 0 {
+
+		resolved := zones.FindZone(n.ns, r.walk.Inodes)
+		if resolved.ID == 0 {
 			return nil
 		}
+
 		if err := r.who.CheckPermission(&r.walk, permission.RequiredAccess{Target: dfs.Read}); err != nil {
 			return err
 		}
-		zone = new(f.ToEncryptionZone(&r.walk))
-		zone.Path = f.NonSnapshotPath(n.ns, &r.walk)
+		zone = new(resolved.ToEncryptionZone(&r.walk))
+		zone.Path = resolved.NonSnapshotPath(n.ns, &r.walk)
 		return nil
 	})
 	return zone, err
@@ -81,19 +94,20 @@ func (n *NameNode) forEachZone(
 	addToPage func(zones.ResolvedZone, *namespace.ResolvedPath) (pageLen int),
 ) (more bool, err error) {
 	err = n.runAuditedRead(c, auditCmd, "", func(r *request) error {
-		some := n.zones != nil // with no KMS and no zones, any user gets an empty list
+		usesEncryption := n.zones != nil // with no KMS and no zones, any user gets an empty list
 		n.ns.ForEachEncryptionZone(0, func(dfs.InodeID) bool {
-			some = true
+			usesEncryption = true
 			return false
 		})
-		if err := r.requireSuperuser(auditCmd); some && err != nil {
+		if err := r.requireSuperuser(auditCmd); usesEncryption && err != nil {
 			return err
 		}
-		taken := 0
-		zones.ForEachZone(n.ns, after, func(f zones.ResolvedZone, w *namespace.ResolvedPath) bool {
-			more = taken == zonesPageSize
+
+		pageLen := 0
+		zones.ForEachZone(n.ns, after, func(zone zones.ResolvedZone, walk *namespace.ResolvedPath) bool {
+			more = pageLen == zonesPageSize
 			if !more {
-				taken = addToPage(f, w)
+				pageLen = addToPage(zone, walk)
 			}
 			return !more
 		})
@@ -103,25 +117,31 @@ func (n *NameNode) forEachZone(
 }
 
 // ListZones returns one page of encryption zones, starting after the given zone ID.
-func (n *NameNode) ListZones(c *protocol.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error) {
-	more, err = n.forEachZone(c, "listEncryptionZones", after, func(f zones.ResolvedZone, w *namespace.ResolvedPath) int {
-		list = append(list, f.ToEncryptionZone(w))
+func (n *NameNode) ListZones(
+	c *protocol.Caller, after dfs.InodeID,
+) (list []dfs.EncryptionZone, more bool, err error) {
+	addToPage := func(zone zones.ResolvedZone, walk *namespace.ResolvedPath) int {
+		list = append(list, zone.ToEncryptionZone(walk))
 		return len(list)
-	})
+	}
+	more, err = n.forEachZone(c, "listEncryptionZones", after, addToPage)
 	return list, more, err
 }
 
 // ListReencryptionStatus returns one page of zones' re-encryption statuses, after the given ID.
-func (n *NameNode) ListReencryptionStatus(c *protocol.Caller, after dfs.InodeID) (list []dfs.Reencryption, more bool, err error) {
-	more, err = n.forEachZone(c, "listReencryptionStatus", after, func(f zones.ResolvedZone, w *namespace.ResolvedPath) int {
-		if r := f.Reencryption; r != nil {
-			r.Path = f.ToEncryptionZone(w).Path
-			r.Running = n.zones.IsReencrypting(f.ID)
-			r.Zone = f.ID
-			list = append(list, *r)
+func (n *NameNode) ListReencryptionStatus(
+	c *protocol.Caller, after dfs.InodeID,
+) (list []dfs.Reencryption, more bool, err error) {
+	addToPage := func(zone zones.ResolvedZone, walk *namespace.ResolvedPath) int {
+		if status := zone.Reencryption; status != nil {
+			status.Path = zone.ToEncryptionZone(walk).Path
+			status.Running = n.zones.IsReencrypting(zone.ID)
+			status.Zone = zone.ID
+			list = append(list, *status)
 		}
 		return len(list)
-	})
+	}
+	more, err = n.forEachZone(c, "listReencryptionStatus", after, addToPage)
 	return list, more, err
 }
 
@@ -147,41 +167,49 @@ func (n *NameNode) Reencrypt(ctx context.Context, c *protocol.Caller, path strin
 		return err
 	}
 	defer n.endRequest(r)
+
 	defer func() { r.addAuditEntry(err, opReencryptZone.name, path, "", nil) }()
 	if err := r.requireSuperuser(opReencryptZone.name); err != nil {
 		return err
 	}
+
 	defer n.zones.NotifyReencryptionRequested()
 	_, err = r.runMutationWithKMSLookup(ctx, n.zones.LatestKeyVersion, func() (any, error) {
-		return n.mutateNamespace(ctx, r, opReencryptZone, path, func(r *request) (op.Op, error) { return r.prepareReencryptLocked(path, cancel) })
+		return n.mutateNamespace(ctx, r, opReencryptZone, path, func(r *request) (op.Op, error) {
+			return r.prepareReencryptLocked(path, cancel)
+		})
 	})
 	return err
 }
 
+// prepareReencryptLocked returns the edit that starts or cancels the re-encryption of a zone.
 func (r *request) prepareReencryptLocked(path string, cancel bool) (op.Op, error) {
 	dir, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{})
 	if err != nil {
 		return nil, err
 	}
-	f := zones.FindZone(r.n.ns, r.walk.Inodes)
-	pending := f.Reencryption != nil && f.Reencryption.Completed == 0
+
+	zone := zones.FindZone(r.n.ns, r.walk.Inodes)
+	pending := zone.Reencryption != nil && zone.Reencryption.Completed == 0
 	switch {
-	case f.ID != dir.ID:
+	case zone.ID != dir.ID:
 		return nil, dfs.Errorf(dfs.Other, "Path %s is not the root of an encryption zone.", path)
 	case cancel && !pending:
 		return nil, dfs.Errorf(dfs.Other, "Zone %s is not under re-encryption.", path)
 	case cancel:
-		f.Reencryption.Canceled, f.Reencryption.Completed = true, r.startTimeMillis()
+		zone.Reencryption.Canceled, zone.Reencryption.Completed = true, r.startTimeMillis()
 	case pending:
 		return nil, dfs.Errorf(dfs.Other, "Zone %s is already submitted for re-encryption.", path)
 	default:
-		version, err := r.key.valueForEncryptionKey(f.Key)
+		version, err := r.key.valueForEncryptionKey(zone.Key)
 		if err != nil {
 			return nil, err
 		}
-		f.Reencryption = &dfs.Reencryption{KeyVersion: version, Submitted: r.startTimeMillis()}
+		zone.Reencryption = &dfs.Reencryption{KeyVersion: version, Submitted: r.startTimeMillis()}
 	}
-	return f.NewSetXAttrOp(r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), dir.ID), nil
+
+	head := r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes)))
+	return zone.NewSetXAttrOp(head, dir.ID), nil
 }
 
 // runMutationWithKMSLookup runs a mutation that might need a value from the KMS, which must not be
@@ -192,14 +220,17 @@ func (r *request) runMutationWithKMSLookup(
 	fetchFromKMS func(context.Context, string) (string, error),
 	mutation func() (any, error),
 ) (any, error) {
-	for r.key = (kmsResult{}); ; {
+	r.key = kmsResult{}
+	for {
 		result, err := mutation()
 		missing, ok := errors.AsType[missingKeyError](err)
 		if !ok {
 			return result, err
 		}
+
 		r.key.name = string(missing)
-		if r.key.value, err = fetchFromKMS(ctx, r.key.name); err != nil {
+		r.key.value, err = fetchFromKMS(ctx, r.key.name)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -207,33 +238,28 @@ func (r *request) runMutationWithKMSLookup(
 
 // newFileEDEKLocked returns the encrypted data key for a new file in an encryption zone.
 func (r *request) newFileEDEKLocked(req *protocol.CreateRequest) (string, error) {
-	f := zones.FindZone(r.n.ns, r.walk.Inodes)
+	zone := zones.FindZone(r.n.ns, r.walk.Inodes)
 	switch {
-	case f.ID == 0 || isReservedRawPath(req.Path):
+	case zone.ID == 0 || isReservedRawPath(req.Path):
 		return "", nil
-	case !req.CanEncrypt || f.Protocol != dfs.CryptoProtocol:
-		return "", dfs.Errorf(
-			dfs.UnknownCryptoProtocol,
-			"No crypto protocol versions provided by the client are supported: %s is in an encryption zone, and this client can't encrypt.",
-			req.Path,
-		)
+	case !req.CanEncrypt || zone.Protocol != dfs.CryptoProtocol:
+		return "", dfs.Errorf(dfs.UnknownCryptoProtocol,
+			"No crypto protocol versions provided by the client are supported: "+
+				"%s is in an encryption zone, and this client can't encrypt.", req.Path)
 	case r.n.zones == nil:
-		return "", dfs.Errorf(
-			dfs.Other,
+		return "", dfs.Errorf(dfs.Other,
 			"Can't create %s in an encryption zone since no key provider is available: set %s on the NameNode.",
-			req.Path,
-			kms.PathKey,
-		)
+			req.Path, kms.PathKey)
 	}
-	return r.key.valueForEncryptionKey(f.Key)
+	return r.key.valueForEncryptionKey(zone.Key)
 }
 
 // addEncryptionInfoLocked adds the encryption info to a newly opened file's status; otherwise the
 // writer would send plaintext. It finds the file by inode ID, in case of a rename. A deleted file
 // needs no encryption info, since it accepts no blocks.
-func (r *request) addEncryptionInfoLocked(path string, st *dfs.FileStatus) {
-	var w namespace.ResolvedPath
-	if len(r.n.ns.XAttrs(st.ID)) > 0 && r.n.ns.ResolveID(&w, st.ID) {
-		zones.FindZone(r.n.ns, w.Inodes).AddEncryptionInfoToStatus(r.n.ns, st, isReservedRawPath(path))
+func (r *request) addEncryptionInfoLocked(path string, status *dfs.FileStatus) {
+	var walk namespace.ResolvedPath
+	if len(r.n.ns.XAttrs(status.ID)) > 0 && r.n.ns.ResolveID(&walk, status.ID) {
+		zones.FindZone(r.n.ns, walk.Inodes).AddEncryptionInfoToStatus(r.n.ns, status, isReservedRawPath(path))
 	}
 }

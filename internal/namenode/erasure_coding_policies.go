@@ -39,11 +39,8 @@ func (c ErasureConfig) Validate() error {
 	if inode.ECPolicyTable(nil).ByName([]byte(c.Default)) != nil {
 		return nil
 	}
-	return fmt.Errorf(
-		"namenode: dfs.namenode.ec.system.default.policy %q is not a built-in policy: choose from %s",
-		c.Default,
-		joinECPolicyNames(listECPolicies(nil), ", "),
-	)
+	return fmt.Errorf("namenode: dfs.namenode.ec.system.default.policy %q is not a built-in policy: choose from %s",
+		c.Default, joinECPolicyNames(listECPolicies(nil), ", "))
 }
 
 // ecPolicyCall describes an erasure coding policy operation, for authorization and auditing.
@@ -78,11 +75,11 @@ func listECPolicies(rows inode.ECPolicyTable) (list []*dfs.ECPolicy) {
 }
 
 func joinECPolicyNames(list []*dfs.ECPolicy, separator string) string {
-	var words []string
+	var names []string
 	for _, p := range list {
-		words = append(words, p.Name)
+		names = append(names, p.Name)
 	}
-	return strings.Join(words, separator)
+	return strings.Join(names, separator)
 }
 
 func (n *NameNode) ecPolicyStateLocked(p *dfs.ECPolicy) dfs.ECState {
@@ -90,7 +87,8 @@ func (n *NameNode) ecPolicyStateLocked(p *dfs.ECPolicy) dfs.ECState {
 }
 
 func (n *NameNode) enabledECPoliciesLocked() []*dfs.ECPolicy {
-	return slices.DeleteFunc(listECPolicies(n.ns.ECPolicies()), func(p *dfs.ECPolicy) bool { return n.ecPolicyStateLocked(p) != dfs.ECEnabled })
+	isNotEnabled := func(p *dfs.ECPolicy) bool { return n.ecPolicyStateLocked(p) != dfs.ECEnabled }
+	return slices.DeleteFunc(listECPolicies(n.ns.ECPolicies()), isNotEnabled)
 }
 
 // findEnabledECPolicyLocked returns the named enabled policy, or nil for the replication policy.
@@ -101,34 +99,34 @@ func (n *NameNode) findEnabledECPolicyLocked(name string) (*dfs.ECPolicy, error)
 	if p := n.ns.ECPolicies().ByName([]byte(name)); p != nil && n.ecPolicyStateLocked(p) == dfs.ECEnabled {
 		return p, nil
 	}
-	return nil, newInvalidECPolicyError(
-		"Policy '%s' does not match any enabled erasure coding policies: [%s]. An erasure coding policy can be enabled by enableErasureCodingPolicy API.",
-		name,
-		joinECPolicyNames(n.enabledECPoliciesLocked(), ", "),
-	)
+	return nil, newInvalidECPolicyError("Policy '%s' does not match any enabled erasure coding policies: [%s]. "+
+		"An erasure coding policy can be enabled by enableErasureCodingPolicy API.",
+		name, joinECPolicyNames(n.enabledECPoliciesLocked(), ", "))
 }
 
 // chooseECPolicyLocked returns a new file's erasure coding policy ID, or 0 for replication. dir is
 // the file's deepest existing ancestor. An inherited policy applies even if disabled or removed.
 func (n *NameNode) chooseECPolicyLocked(req *protocol.CreateRequest, dir dfs.InodeID) (id uint8, err error) {
-	var p *dfs.ECPolicy
+	var policy *dfs.ECPolicy
 	switch replicate := req.Flags&protocol.CreateFlagShouldReplicate != 0; {
 	case replicate && req.ECPolicy != "":
-		err = newInvalidECPolicyError("SHOULD_REPLICATE flag and ecPolicyName are exclusive parameters. Set both is not allowed!")
+		err = newInvalidECPolicyError(
+			"SHOULD_REPLICATE flag and ecPolicyName are exclusive parameters. Set both is not allowed!")
 	case req.ECPolicy != "":
-		p, err = n.findEnabledECPolicyLocked(req.ECPolicy)
+		policy, err = n.findEnabledECPolicyLocked(req.ECPolicy)
 	case !replicate && len(n.ns.ECPolicies()) > 0:
-		p = n.ns.ECPolicies().ByName(n.ns.EffectiveECPolicyName(dir))
+		policy = n.ns.ECPolicies().ByName(n.ns.EffectiveECPolicyName(dir))
 	}
-	if p == nil {
+	if policy == nil {
 		return 0, err
 	}
-	return p.ID, nil
+	return policy.ID, nil
 }
 
 // ECPolicies lists the policies of the cluster with their states, sorted by name.
 func (n *NameNode) ECPolicies(c *protocol.Caller) (list []dfs.ECPolicy, err error) {
-	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Op: operation{name: "getErasureCodingPolicies"}}, func(*namespace.Inode) error {
+	call := ecPolicyCall{Caller: c, Op: operation{name: "getErasureCodingPolicies"}}
+	err = n.runECPolicyQuery(call, func(*namespace.Inode) error {
 		for _, p := range listECPolicies(n.ns.ECPolicies()) {
 			list = append(list, *p)
 			list[len(list)-1].State = n.ecPolicyStateLocked(p)
@@ -140,18 +138,19 @@ func (n *NameNode) ECPolicies(c *protocol.Caller) (list []dfs.ECPolicy, err erro
 
 // PathECPolicy returns the policy of a file, or the one that new files in a directory get. It
 // returns nil for replication.
-func (n *NameNode) PathECPolicy(c *protocol.Caller, path string) (p *dfs.ECPolicy, err error) {
+func (n *NameNode) PathECPolicy(c *protocol.Caller, path string) (policy *dfs.ECPolicy, err error) {
 	call := ecPolicyCall{Caller: c, Op: operation{name: "getErasureCodingPolicy"}, Path: path, Want: dfs.Read}
 	err = n.runECPolicyQuery(call, func(ino *namespace.Inode) error {
 		switch {
 		case ino != nil:
-			p = n.ns.Status(ino).ECPolicy
-		case path != "/.reserved" && !strings.HasSuffix(path, "/.snapshot"): // these have no inode in HDFS, and no policy
+			policy = n.ns.Status(ino).ECPolicy
+		case path != "/.reserved" && !strings.HasSuffix(path, "/.snapshot"):
+			// As in HDFS, /.reserved and .snapshot have no inode and no policy, but are not missing.
 			return ecPathNotFoundError(path)
 		}
 		return nil
 	})
-	return p, err
+	return policy, err
 }
 
 // newECPolicyXAttrOp returns an edit of the xattr that stores a directory's erasure coding policy.
@@ -170,20 +169,21 @@ func newECPolicyXAttrOp(ino *namespace.Inode, path, fileErrPrefix string) (*op.S
 func (n *NameNode) SetECPolicy(ctx context.Context, c *protocol.Caller, path, name string) error {
 	call := ecPolicyCall{Caller: c, Op: opSetECPolicy, Path: path, Want: dfs.Write}
 	_, err := n.runECPolicyMutation(ctx, call, func(ino *namespace.Inode) (op.Op, error) {
-		p, err := n.findEnabledECPolicyLocked(cmp.Or(name, n.cfg.Files.Erasure.Default))
+		policy, err := n.findEnabledECPolicyLocked(cmp.Or(name, n.cfg.Files.Erasure.Default))
 		if err != nil {
 			return nil, err
 		}
-		o, err := newECPolicyXAttrOp(ino, path, "Attempt to set an erasure coding policy for a file ")
+
+		edit, err := newECPolicyXAttrOp(ino, path, "Attempt to set an erasure coding policy for a file ")
 		if err != nil {
 			return nil, err
 		}
-		o.Flags = op.XAttrCreate | op.XAttrReplace
-		o.Value = inode.EncodeECXAttr(cmp.Or(p.String(), dfs.ReplicationEC))
-		if p != nil {
-			o.Flags |= op.XAttrStriped
+		edit.Flags = op.XAttrCreate | op.XAttrReplace
+		edit.Value = inode.EncodeECXAttr(cmp.Or(policy.String(), dfs.ReplicationEC))
+		if policy != nil {
+			edit.Flags |= op.XAttrStriped
 		}
-		return o, nil
+		return edit, nil
 	})
 	return err
 }
@@ -192,12 +192,12 @@ func (n *NameNode) SetECPolicy(ctx context.Context, c *protocol.Caller, path, na
 func (n *NameNode) UnsetECPolicy(ctx context.Context, c *protocol.Caller, path string) error {
 	call := ecPolicyCall{Caller: c, Op: opUnsetECPolicy, Path: path, Want: dfs.Write}
 	_, err := n.runECPolicyMutation(ctx, call, func(ino *namespace.Inode) (op.Op, error) {
-		o, err := newECPolicyXAttrOp(ino, path, "Cannot unset an erasure coding policy on a file ")
+		edit, err := newECPolicyXAttrOp(ino, path, "Cannot unset an erasure coding policy on a file ")
 		if err != nil {
 			return nil, err
 		}
-		o.Flags = op.XAttrRemove
-		return o, nil
+		edit.Flags = op.XAttrRemove
+		return edit, nil
 	})
 	if dfs.Is(err, dfs.NoXAttr) {
 		return &dfs.Error{Kind: dfs.NoXAttr, Path: path, Msg: "No erasure coding policy explicitly set on " + path}
@@ -214,10 +214,18 @@ func (n *NameNode) AddECPolicy(ctx context.Context, c *protocol.Caller, p *dfs.E
 		case n.cfg.Files.Erasure.NoUserDefined:
 			return nil, newInvalidECPolicyError("Addition of user defined erasure coding policy is disabled.")
 		case p.CellSize > n.cfg.Files.Erasure.MaxCellSize:
-			return nil, newInvalidECPolicyError("Cell size %d should not exceed maximum %d bytes", p.CellSize, n.cfg.Files.Erasure.MaxCellSize)
+			return nil, newInvalidECPolicyError("Cell size %d should not exceed maximum %d bytes",
+				p.CellSize, n.cfg.Files.Erasure.MaxCellSize)
 		}
-		return &op.ECPolicy{ECPolicyRecord: op.ECPolicyRecord{Codec: p.Codec, Data: int64(p.Data), Parity: int64(p.Parity), CellSize: int64(p.CellSize)}}, nil
+
+		return &op.ECPolicy{ECPolicyRecord: op.ECPolicyRecord{
+			Codec:    p.Codec,
+			Data:     int64(p.Data),
+			Parity:   int64(p.Parity),
+			CellSize: int64(p.CellSize),
+		}}, nil
 	})
+
 	added, _ := result.(*dfs.ECPolicy)
 	if added == nil && err == nil {
 		err = dfs.Errorf(dfs.Other, "This call id was already used for another operation")
@@ -227,44 +235,53 @@ func (n *NameNode) AddECPolicy(ctx context.Context, c *protocol.Caller, p *dfs.E
 
 // SetECPolicyState enables, disables or removes a policy. Paths that have the policy keep it.
 func (n *NameNode) SetECPolicyState(ctx context.Context, c *protocol.Caller, name string, state dfs.ECState) error {
-	ops := map[dfs.ECState]operation{dfs.ECEnabled: opEnableECPolicy, dfs.ECDisabled: opDisableECPolicy, dfs.ECRemoved: opRemoveECPolicy}
+	ops := map[dfs.ECState]operation{
+		dfs.ECEnabled:  opEnableECPolicy,
+		dfs.ECDisabled: opDisableECPolicy,
+		dfs.ECRemoved:  opRemoveECPolicy,
+	}
 	call := ecPolicyCall{Caller: c, Op: ops[state], Admin: true}
 	_, err := n.runECPolicyMutation(ctx, call, func(*namespace.Inode) (op.Op, error) {
-		p := n.ns.ECPolicies().ByName([]byte(name))
-		if p == nil {
+		policy := n.ns.ECPolicies().ByName([]byte(name))
+		if policy == nil {
 			return nil, newInvalidECPolicyError("The policy name %s does not exist", name)
 		}
-		if state == dfs.ECDisabled && n.ecPolicyStateLocked(p) != dfs.ECEnabled {
+		if state == dfs.ECDisabled && n.ecPolicyStateLocked(policy) != dfs.ECEnabled {
 			return nil, nil // disabling must not revive a removed erasure coding policy
 		}
-		return &op.ECPolicy{ECPolicyRecord: op.ECPolicyRecord{ID: p.ID, State: state}}, nil
+		return &op.ECPolicy{ECPolicyRecord: op.ECPolicyRecord{ID: policy.ID, State: state}}, nil
 	})
 	return err
 }
 
 // CheckTopologyForECPolicies reports whether the live DataNodes and their racks are enough for the
 // named policies, or for all enabled ones if none is named.
-func (n *NameNode) CheckTopologyForECPolicies(c *protocol.Caller, policies []string) (ok bool, reason string, err error) {
+func (n *NameNode) CheckTopologyForECPolicies(
+	c *protocol.Caller, policies []string,
+) (ok bool, reason string, err error) {
 	var list []*dfs.ECPolicy
-	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Op: operation{name: "getECTopologyResultForPolicies"}, Admin: true}, func(*namespace.Inode) error {
+	call := ecPolicyCall{Caller: c, Op: operation{name: "getECTopologyResultForPolicies"}, Admin: true}
+	err = n.runECPolicyQuery(call, func(*namespace.Inode) error {
 		if len(policies) == 0 {
 			list = n.enabledECPoliciesLocked()
 		}
 		for _, name := range policies {
-			p := n.ns.ECPolicies().ByName([]byte(name))
+			policy := n.ns.ECPolicies().ByName([]byte(name))
 			if dfs.IsReplicationEC(name) {
-				p = &dfs.ECPolicy{Name: dfs.ReplicationEC, Data: 1, Parity: 2} // the replication policy needs three DataNodes
+				// The replication policy needs three DataNodes.
+				policy = &dfs.ECPolicy{Name: dfs.ReplicationEC, Data: 1, Parity: 2}
 			}
-			if p == nil {
+			if policy == nil {
 				return newInvalidECPolicyError("The given erasure coding policy %s does not exist.", name)
 			}
-			list = append(list, p)
+			list = append(list, policy)
 		}
 		return nil
 	})
 	if err != nil {
 		return false, "", err
 	}
+
 	ok, reason = verifyECTopology(list, n.Datanodes(dfs.ReportLive))
 	return ok, reason, nil
 }
@@ -273,13 +290,15 @@ func (n *NameNode) CheckTopologyForECPolicies(c *protocol.Caller, policies []str
 func verifyECTopology(list []*dfs.ECPolicy, nodes []dfs.DataNodeInfo) (ok bool, reason string) {
 	needNodes := 0
 	needRacks := 0
-	racks := map[string]bool{}
-	for _, p := range list {
-		needNodes, needRacks = max(needNodes, p.TotalUnits()), max(needRacks, p.MinRacks())
+	for _, policy := range list {
+		needNodes = max(needNodes, policy.TotalUnits())
+		needRacks = max(needRacks, policy.MinRacks())
 	}
+	racks := map[string]bool{}
 	for i := range nodes {
 		racks[nodes[i].Location] = true
 	}
+
 	const shortage = "%d %s are required for the erasure coding policies: %s. The number of %[2]s is only %[4]d."
 	switch {
 	case len(list) == 0:
@@ -313,39 +332,43 @@ func (r *request) authorizeECCallLocked(call *ecPolicyCall) (*namespace.Inode, e
 	return r.walk.Last(), nil
 }
 
-// runECPolicyQuery authorizes an erasure coding RPC and calls fn under the read lock, with the
+// runECPolicyQuery authorizes an erasure coding RPC and calls query under the read lock, with the
 // inode at the RPC's path or nil.
-func (n *NameNode) runECPolicyQuery(call ecPolicyCall, fn func(*namespace.Inode) error) error {
+func (n *NameNode) runECPolicyQuery(call ecPolicyCall, query func(*namespace.Inode) error) error {
 	return n.runAuditedRead(call.Caller, call.Op.name, call.Path, func(r *request) error {
 		ino, err := r.authorizeECCallLocked(&call)
 		if err != nil {
 			return err
 		}
-		return fn(ino)
+		return query(ino)
 	})
 }
 
-// runECPolicyMutation authorizes an erasure coding RPC, commits the edit that fn builds, and
+// runECPolicyMutation authorizes an erasure coding RPC, commits the edit that newEdit builds, and
 // returns the edit's result.
-func (n *NameNode) runECPolicyMutation(ctx context.Context, call ecPolicyCall, fn func(*namespace.Inode) (op.Op, error)) (any, error) {
+func (n *NameNode) runECPolicyMutation(
+	ctx context.Context, call ecPolicyCall, newEdit func(*namespace.Inode) (op.Op, error),
+) (any, error) {
 	r, err := n.beginRequest(call.Caller)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
-	result, err := n.mutateNamespace(ctx, r, call.Op, call.Path, func(r *request) (o op.Op, err error) {
+
+	result, err := n.mutateNamespace(ctx, r, call.Op, call.Path, func(r *request) (edit op.Op, err error) {
 		ino, err := r.authorizeECCallLocked(&call)
 		if err == nil {
-			o, err = fn(ino)
+			edit, err = newEdit(ino)
 		}
+
 		// Policy edits are idempotent. They skip the retry cache, as one RPC can add several
 		// policies.
-		if o != nil && ino == nil {
-			*op.CommonHeader(o) = r.newIdempotentOpHeader(0)
-		} else if o != nil {
-			*op.CommonHeader(o) = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes)))
+		if edit != nil && ino == nil {
+			*op.CommonHeader(edit) = r.newIdempotentOpHeader(0)
+		} else if edit != nil {
+			*op.CommonHeader(edit) = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes)))
 		}
-		return o, err
+		return edit, err
 	})
 	r.addAuditEntry(err, call.Op.name, call.Path, "", nil)
 	return result, err

@@ -25,40 +25,42 @@ func (n *NameNode) FileInfo(c *protocol.Caller, path string, followLink bool) (*
 		return nil, err
 	}
 	defer n.endRequest(r)
-	st := new(dfs.FileStatus)
+
+	status := new(dfs.FileStatus)
 	n.nsMu.RLock()
-	found, err := r.fileStatusLocked(path, st)
+	found, err := r.fileStatusLocked(path, status)
 	n.nsMu.RUnlock()
 	r.addAuditEntry(err, "getfileinfo", path, "", nil)
 	if err != nil || !found {
 		return nil, err
 	}
-	return st, nil
+	return status, nil
 }
 
-// fileStatusLocked stores the status of path in st and reports whether the path exists.
-func (r *request) fileStatusLocked(path string, st *dfs.FileStatus) (found bool, err error) {
+// fileStatusLocked stores the status of path in status and reports whether the path exists.
+func (r *request) fileStatusLocked(path string, status *dfs.FileStatus) (found bool, err error) {
 	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
 		if (dfs.Is(err, dfs.Permission) && r.who.IsSuperuser) || dfs.Is(err, dfs.NotFound) {
 			return false, nil
 		}
 		return false, err
 	}
+
 	ino := r.walk.Last()
 	if ino == nil {
 		if isReservedRoot(r.walk.Names) {
-			*st = reservedDirStatus()
+			*status = reservedDirStatus()
 			return true, nil
 		}
 		return false, nil
 	}
 
-	*st = r.n.ns.Status(ino)
-	zones.FindZone(r.n.ns, r.walk.Inodes).AddEncryptionInfoToStatus(r.n.ns, st, isReservedRawPath(path))
-	st.ID = st.ID.WithoutSnapshot()
+	*status = r.n.ns.Status(ino)
+	zones.FindZone(r.n.ns, r.walk.Inodes).AddEncryptionInfoToStatus(r.n.ns, status, isReservedRawPath(path))
+	status.ID = status.ID.WithoutSnapshot()
 	if ino.UnderConstruction {
 		cut, _ := r.n.leases.recoveries.FileRecoveryStatus(ino.ID)
-		st.Length += cut
+		status.Length += cut
 	}
 	return true, nil
 }
@@ -71,49 +73,62 @@ func (n *NameNode) LocatedFileInfo(c *protocol.Caller, path string, open bool) (
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	n.nsMu.RLock()
-	e, file, err := r.locatedFileStatusLocked(path, open)
+	entry, file, err := r.locatedFileStatusLocked(path, open)
 	n.nsMu.RUnlock()
-	operation := "getfileinfo"
+
+	auditCmd := "getfileinfo"
 	if open {
-		operation = "open"
+		auditCmd = "open"
 	}
-	r.addAuditEntry(err, operation, path, "", nil)
+	r.addAuditEntry(err, auditCmd, path, "", nil)
 	if err != nil {
 		return nil, err
 	}
-	if open && e != nil && e.Blocks != nil {
+
+	if open && entry != nil && entry.Blocks != nil {
 		n.updateAccessTime(r, file)
-		r.attachReadTokens(e.Blocks)
+		r.attachReadTokens(entry.Blocks)
 	}
-	return e, nil
+	return entry, nil
 }
 
 // locatedFileStatusLocked returns a path's status, or nil if it does not exist. For a file, it also
 // returns the inode.
-func (r *request) locatedFileStatusLocked(path string, open bool) (e *dfs.ListEntry, file namespace.Inode, err error) {
-	e = new(dfs.ListEntry)
-	if found, err := r.fileStatusLocked(path, &e.FileStatus); err != nil || !found {
+func (r *request) locatedFileStatusLocked(
+	path string, open bool,
+) (entry *dfs.ListEntry, file namespace.Inode, err error) {
+	entry = new(dfs.ListEntry)
+	if found, err := r.fileStatusLocked(path, &entry.FileStatus); err != nil || !found {
 		return nil, file, err
 	}
+
 	ino := r.walk.Last()
 	switch {
 	case ino == nil || !ino.IsFile():
-		return e, file, nil
+		return entry, file, nil
 	case open:
-		e.Blocks, file, err = r.blockLocationsLocked(path, 0, dfs.MaxFileLength)
-		return e, file, err
+		entry.Blocks, file, err = r.blockLocationsLocked(path, 0, dfs.MaxFileLength)
+		return entry, file, err
 	}
-	e.Blocks = r.locateBlocksLocked(new(locationArena), ino, 0, dfs.MaxFileLength)
-	e.Blocks.Encryption = e.Encryption
-	return e, *ino, r.checkObserverKnowsBlockLocations(path, e.Blocks)
+
+	entry.Blocks = r.locateBlocksLocked(new(locationArena), ino, 0, dfs.MaxFileLength)
+	entry.Blocks.Encryption = entry.Encryption
+	return entry, *ino, r.checkObserverKnowsBlockLocations(path, entry.Blocks)
 }
 
 // BlockLocations returns the locations of the blocks that overlap the byte range. It updates the
 // file's access time if that is older than the configured precision.
-func (n *NameNode) BlockLocations(c *protocol.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error) {
+func (n *NameNode) BlockLocations(
+	c *protocol.Caller, path string, offset, length int64,
+) (*dfs.LocatedBlocks, error) {
 	if offset < 0 || length < 0 {
-		return nil, &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "Negative offset or length is not supported. File: " + path}
+		return nil, &dfs.Error{
+			Kind: dfs.IllegalArgument,
+			Path: path,
+			Msg:  "Negative offset or length is not supported. File: " + path,
+		}
 	}
 	r, err := n.beginRequest(c)
 	if err != nil {
@@ -122,7 +137,7 @@ func (n *NameNode) BlockLocations(c *protocol.Caller, path string, offset, lengt
 	defer n.endRequest(r)
 
 	n.nsMu.RLock()
-	lb, ino, err := r.blockLocationsLocked(path, offset, length)
+	located, ino, err := r.blockLocationsLocked(path, offset, length)
 	n.nsMu.RUnlock()
 	r.addAuditEntry(err, "open", path, "", nil)
 	if err != nil {
@@ -130,38 +145,47 @@ func (n *NameNode) BlockLocations(c *protocol.Caller, path string, offset, lengt
 	}
 
 	n.updateAccessTime(r, ino)
-	r.attachReadTokens(lb)
-	return lb, nil
+	r.attachReadTokens(located)
+	return located, nil
 }
 
-func (r *request) blockLocationsLocked(path string, offset, length int64) (*dfs.LocatedBlocks, namespace.Inode, error) {
-	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Read, FileOnly: true}); err != nil {
+func (r *request) blockLocationsLocked(
+	path string, offset, length int64,
+) (*dfs.LocatedBlocks, namespace.Inode, error) {
+	access := permission.RequiredAccess{Target: dfs.Read, FileOnly: true}
+	if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
 		return nil, namespace.Inode{}, err
 	}
-	f, err := requireFileInode(&r.walk, path)
+	file, err := requireFileInode(&r.walk, path)
 	if err != nil {
 		return nil, namespace.Inode{}, err
 	}
-	if r.who.IsSuperuser && r.n.isUnreadableBySuperuserLocked(f) {
+
+	if r.who.IsSuperuser && r.n.isUnreadableBySuperuserLocked(file) {
 		return nil, namespace.Inode{}, &dfs.Error{
 			Kind: dfs.Permission,
 			Path: path,
-			Msg:  "Access is denied for " + r.who.User + " since the superuser is not allowed to perform this operation.",
+			Msg: "Access is denied for " + r.who.User +
+				" since the superuser is not allowed to perform this operation.",
 		}
 	}
 
-	lb := r.locateBlocksLocked(new(locationArena), f, offset, length)
-	if f.HasXAttrs && !isReservedRawPath(path) {
-		lb.Encryption = zones.FindZone(r.n.ns, r.walk.Inodes).FileEncryptionInfo(r.n.ns, f.ID)
+	located := r.locateBlocksLocked(new(locationArena), file, offset, length)
+	if file.HasXAttrs && !isReservedRawPath(path) {
+		located.Encryption = zones.FindZone(r.n.ns, r.walk.Inodes).FileEncryptionInfo(r.n.ns, file.ID)
 	}
 
-	if err := r.checkObserverKnowsBlockLocations(path, lb); err != nil {
+	if err := r.checkObserverKnowsBlockLocations(path, located); err != nil {
 		return nil, namespace.Inode{}, err
 	}
-	if r.n.IsServingAsObserver() && r.needsAccessTimeUpdate(f) {
-		return nil, namespace.Inode{}, &dfs.Error{Kind: dfs.ActiveOnly, Path: path, Msg: "An observer can't update the access time of " + path}
+	if r.n.IsServingAsObserver() && r.needsAccessTimeUpdate(file) {
+		return nil, namespace.Inode{}, &dfs.Error{
+			Kind: dfs.ActiveOnly,
+			Path: path,
+			Msg:  "An observer can't update the access time of " + path,
+		}
 	}
-	return lb, *f, r.checkBlockLocationsKnown(path, lb)
+	return located, *file, r.checkBlockLocationsKnown(path, located)
 }
 
 // listsAllDataNodes reports whether addrs is not empty, and b has a location at each of them.
@@ -184,31 +208,37 @@ const reportGracePeriod = 30 * time.Second
 // If a replicated block under construction has no replica, a client takes it for empty. That is
 // therefore an error as long as a member of its pipeline may have flushed bytes, unless the client
 // is told where that member is. It then waits for the member, which may only be late.
-func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) error {
+func (r *request) checkBlockLocationsKnown(path string, located *dfs.LocatedBlocks) error {
 	n := r.n
 	startup := n.safeMode.IsStartupSafeMode()
 	unlocated := false
-	if lb.ECPolicy == nil && lb.Last != nil && !lb.LastComplete {
-		last, _ := n.ns.Block(lb.Last.ID)
-		e := n.leases.collectEvidenceLocked(last)
+	if located.ECPolicy == nil && located.Last != nil && !located.LastComplete {
+		last, _ := n.ns.Block(located.Last.ID)
+		evidence := n.leases.collectEvidenceLocked(last)
 		awaitsReports := startup || r.now.Sub(n.active.activeSince()) < reportGracePeriod
-		unlocated = e.IsUnlocated() && (awaitsReports || !listsAllDataNodes(lb.Last, e.Awaited))
+		unlocated = evidence.IsUnlocated() && (awaitsReports || !listsAllDataNodes(located.Last, evidence.Awaited))
 		if unlocated && !awaitsReports {
-			return &dfs.Error{Kind: dfs.Other, Path: path, Msg: "Cannot obtain block length for " + last.Block.String() +
-				" of " + path + ": no DataNode of its pipeline has reported a replica. Waiting for " + describeAwaitedMembers(e) + "."}
+			return &dfs.Error{
+				Kind: dfs.Other,
+				Path: path,
+				Msg: "Cannot obtain block length for " + last.Block.String() + " of " + path +
+					": no DataNode of its pipeline has reported a replica. " +
+					"Waiting for " + describeAwaitedMembers(evidence) + ".",
+			}
 		}
 	}
 
-	for i := range lb.Blocks {
-		b := &lb.Blocks[i]
-		unlocated = unlocated || (startup && !hasReadableLocations(b, lb.ECPolicy) && !b.Corrupt)
+	for i := range located.Blocks {
+		b := &located.Blocks[i]
+		unlocated = unlocated || (startup && !hasReadableLocations(b, located.ECPolicy) && !b.Corrupt)
 	}
 
 	if !unlocated {
 		return nil
 	}
-	return n.safeMode.NewAwaitingReportsError(path, "Zero blocklocations for "+path+
-		". Name node is in safe mode.\nIts DataNodes have not reported yet. Safe mode ends automatically once they have.")
+	return n.safeMode.NewAwaitingReportsError(path,
+		"Zero blocklocations for "+path+". Name node is in safe mode.\n"+
+			"Its DataNodes have not reported yet. Safe mode ends automatically once they have.")
 }
 
 // isUnreadableBySuperuserLocked reports whether f has the extended attribute that denies the
@@ -217,7 +247,9 @@ func (n *NameNode) isUnreadableBySuperuserLocked(f *namespace.Inode) bool {
 	if !f.HasXAttrs {
 		return false
 	}
-	return slices.ContainsFunc(n.ns.XAttrs(f.ID), func(x dfs.XAttr) bool { return x.FullName() == protocol.UnreadableBySuperuser })
+	return slices.ContainsFunc(n.ns.XAttrs(f.ID), func(xattr dfs.XAttr) bool {
+		return xattr.FullName() == protocol.UnreadableBySuperuser
+	})
 }
 
 // updateAccessTime writes an edit with f's new access time, without waiting for the commit. It does
@@ -227,8 +259,14 @@ func (n *NameNode) updateAccessTime(r *request, f namespace.Inode) {
 		n.active.checkAcceptsMutations() != nil || n.isLogSpaceExhausted() {
 		return
 	}
-	o := &op.SetAttr{Head: op.Head{Time: r.startTimeMillis()}, Target: f.ID, Mask: op.AttrAccessTime, AccessTime: r.startTimeMillis()}
-	if err := n.journal.Post(op.Encode(nil, o)); err != nil {
+
+	edit := &op.SetAttr{
+		Head:       op.Head{Time: r.startTimeMillis()},
+		Target:     f.ID,
+		Mask:       op.AttrAccessTime,
+		AccessTime: r.startTimeMillis(),
+	}
+	if err := n.journal.Post(op.Encode(nil, edit)); err != nil {
 		n.log.Debug("cannot log an access time", "file", f.ID, "err", err)
 	}
 }
@@ -250,31 +288,37 @@ type locationArena struct {
 // reset invalidates all located blocks in the arena.
 func (a *locationArena) reset() { *a = locationArena{a.files[:0], a.blocks[:0], a.locs[:0]} }
 
-// locateBlocksLocked returns the located blocks of f that overlap a byte range. For an open file,
-// FileLength excludes the block under construction, which is returned in Last.
-func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offset, length int64) *dfs.LocatedBlocks {
+// locateBlocksLocked returns the located blocks of a file that overlap a byte range. For an open
+// file, FileLength excludes the block under construction, which is returned in Last.
+func (r *request) locateBlocksLocked(
+	arena *locationArena, file *namespace.Inode, offset, length int64,
+) *dfs.LocatedBlocks {
 	ns := r.n.ns
-	a.files = append(a.files, dfs.LocatedBlocks{UnderConstruction: f.UnderConstruction,
-		FileLength: f.Length, ECPolicy: f.EC})
-	lb := &a.files[len(a.files)-1]
-	last, hasBlocks := ns.LastBlock(f.ID)
+	arena.files = append(arena.files, dfs.LocatedBlocks{
+		UnderConstruction: file.UnderConstruction,
+		FileLength:        file.Length,
+		ECPolicy:          file.EC,
+	})
+	located := &arena.files[len(arena.files)-1]
+	last, hasBlocks := ns.LastBlock(file.ID)
 	if !hasBlocks {
-		return lb // as in HDFS, an empty file's last block is not "complete"
+		return located // as in HDFS, an empty file's last block is not "complete"
 	}
 
 	// A block under truncate recovery already has its new length. Report the block as complete, so
 	// that readers do not ask the DataNodes for its old, longer length.
-	lb.LastComplete = last.State == protocol.BlockCompleted || last.State == protocol.BlockUnderRecovery || f.ID.InSnapshot()
+	located.LastComplete = last.State == protocol.BlockCompleted || last.State == protocol.BlockUnderRecovery ||
+		file.ID.InSnapshot()
 	lastLength := last.Length
-	if !lb.LastComplete {
-		lastLength, lb.LastComplete = r.n.proveLengthWithoutWitnessLocked(last)
+	if !located.LastComplete {
+		lastLength, located.LastComplete = r.n.proveLengthWithoutWitnessLocked(last)
 	} else if last.State == protocol.BlockUnderConstruction { // in a snapshot
 		lastLength, _ = r.n.proveLengthWithoutWitnessLocked(last)
 		lastLength = min(lastLength, last.Length)
 	}
-	lb.FileLength -= last.Length
-	if lb.LastComplete {
-		lb.FileLength += lastLength
+	located.FileLength -= last.Length
+	if located.LastComplete {
+		located.FileLength += lastLength
 	}
 
 	length = max(length, 1) // even for an empty byte range, HDFS returns the block at the offset
@@ -282,11 +326,11 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 		length = dfs.MaxFileLength - offset
 	}
 	var buf [4]op.BlockInfo
-	first := len(a.blocks)
-	for _, b := range ns.Blocks(buf[:0], f.ID, offset, length) {
+	first := len(arena.blocks)
+	for _, b := range ns.Blocks(buf[:0], file.ID, offset, length) {
 		// A block under construction may have no length in the edit log yet. HDFS still lists it,
 		// unless the range starts at the end of a non-empty file.
-		isEmptyOpenBlock := b.ID == last.ID && !lb.LastComplete && b.Length == 0
+		isEmptyOpenBlock := b.ID == last.ID && !located.LastComplete && b.Length == 0
 		if isEmptyOpenBlock && b.Offset > 0 && offset >= b.Offset {
 			continue
 		}
@@ -295,31 +339,31 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 			continue // a crash has destroyed this range
 		}
 
-		a.blocks = append(a.blocks, r.locateBlockLocked(a, b))
-		lb.Blocks = slices.Clip(a.blocks[first:])
+		arena.blocks = append(arena.blocks, r.locateBlockLocked(arena, b))
+		located.Blocks = slices.Clip(arena.blocks[first:])
 		if b == last {
-			lb.Last = &lb.Blocks[len(lb.Blocks)-1]
+			located.Last = &located.Blocks[len(located.Blocks)-1]
 		}
 	}
 
-	if lb.Last == nil {
-		l := r.locateBlockLocked(a, last)
-		lb.Last = &l
+	if located.Last == nil {
+		lastBlock := r.locateBlockLocked(arena, last)
+		located.Last = &lastBlock
 		overlapsRange := offset < last.Offset+lastLength && offset+length > last.Offset
 		if overlapsRange && lastLength > last.Length {
-			a.blocks = append(a.blocks, l) // the range lies beyond the logged length
-			lb.Blocks = slices.Clip(a.blocks[first:])
-			lb.Last = &lb.Blocks[len(lb.Blocks)-1]
+			arena.blocks = append(arena.blocks, lastBlock) // the range lies beyond the logged length
+			located.Blocks = slices.Clip(arena.blocks[first:])
+			located.Last = &located.Blocks[len(located.Blocks)-1]
 		}
 	}
 	if lastLength != last.Length {
-		lb.Last.Length = lastLength
+		located.Last.Length = lastLength
 	}
 
-	if !lb.LastComplete && last.State == protocol.BlockUnderConstruction && last.EC == nil {
-		r.n.addMissingPipelineMembersLocked(lb.Last, last.File)
+	if !located.LastComplete && last.State == protocol.BlockUnderConstruction && last.EC == nil {
+		r.n.addMissingPipelineMembersLocked(located.Last, last.File)
 	}
-	return lb
+	return located
 }
 
 // addMissingPipelineMembersLocked appends the members of a file's pipeline that its last block's
@@ -345,20 +389,20 @@ func (n *NameNode) proveLengthWithoutWitnessLocked(last op.BlockInfo) (length in
 	if _, ok := n.ns.LookupOpenFile(last.File); !ok || last.EC != nil {
 		return last.Length, false
 	}
-	e := n.leases.collectEvidenceLocked(last)
-	d := blockrecovery.Decide(e.Evidence)
-	if e.HasWitness() || d.Verdict != blockrecovery.Recover || d.Unproven {
+	evidence := n.leases.collectEvidenceLocked(last)
+	decision := blockrecovery.Decide(evidence.Evidence)
+	if evidence.HasWitness() || decision.Verdict != blockrecovery.Recover || decision.Unproven {
 		return last.Length, false
 	}
-	return d.Length, len(e.Replicas) > 0
+	return decision.Length, len(evidence.Replicas) > 0
 }
 
 // locateBlockLocked returns b with its replica locations, nearest to the caller first.
-func (r *request) locateBlockLocked(a *locationArena, b op.BlockInfo) dfs.LocatedBlock {
-	lb := dfs.LocatedBlock{Block: b.Block, PoolID: r.n.cluster.PoolID, Offset: b.Offset}
+func (r *request) locateBlockLocked(arena *locationArena, b op.BlockInfo) dfs.LocatedBlock {
+	located := dfs.LocatedBlock{Block: b.Block, PoolID: r.n.cluster.PoolID, Offset: b.Offset}
 	if b.EC != nil {
-		r.n.blocks.LocateBlockGroup(&lb, b.EC, r.c.Addr)
-		return lb
+		r.n.blocks.LocateBlockGroup(&located, b.EC, r.c.Addr)
+		return located
 	}
 
 	if b.State == protocol.BlockUnderRecovery {
@@ -367,42 +411,47 @@ func (r *request) locateBlockLocked(a *locationArena, b op.BlockInfo) dfs.Locate
 			b.ID = source.ID
 			b.GenStamp = source.GenStamp
 			b.State = source.State
-			lb.Block = b.Block
+			located.Block = b.Block
 		}
 	}
 
 	if b.State == protocol.BlockCompleted || b.State == protocol.BlockCommitted {
-		first := len(a.locs)
-		a.locs, lb.Corrupt = r.n.blocks.LocateReplicas(a.locs, b.ID, r.c.Addr)
-		lb.Locs = slices.Clip(a.locs[first:])
-		return lb
+		first := len(arena.locs)
+		arena.locs, located.Corrupt = r.n.blocks.LocateReplicas(arena.locs, b.ID, r.c.Addr)
+		located.Locs = slices.Clip(arena.locs[first:])
+		return located
 	}
 
-	lb.Locs = r.n.blocks.LocateOpenBlock(b.ID)
-	if len(lb.Locs) == 0 { // the block manager may still see a reopened block as complete
-		lb.Locs, _ = r.n.blocks.LocateReplicas(nil, b.ID, r.c.Addr)
+	located.Locs = r.n.blocks.LocateOpenBlock(b.ID)
+	if len(located.Locs) == 0 { // the block manager may still see a reopened block as complete
+		located.Locs, _ = r.n.blocks.LocateReplicas(nil, b.ID, r.c.Addr)
 	}
-	return lb
+	return located
 }
 
 // ContentSummary returns the usage totals of a subtree. It releases the lock periodically, so that
 // a large subtree does not block other calls.
-func (n *NameNode) ContentSummary(ctx context.Context, c *protocol.Caller, path string) (*dfs.ContentSummary, error) {
+func (n *NameNode) ContentSummary(
+	ctx context.Context, c *protocol.Caller, path string,
+) (*dfs.ContentSummary, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
-	sum, err := n.computeContentSummary(ctx, r, path)
+	summary, err := n.computeContentSummary(ctx, r, path)
 	r.addAuditEntry(err, "contentSummary", path, "", nil)
-	return sum, err
+	return summary, err
 }
 
-func (n *NameNode) computeContentSummary(ctx context.Context, r *request, path string) (*dfs.ContentSummary, error) {
+func (n *NameNode) computeContentSummary(
+	ctx context.Context, r *request, path string,
+) (*dfs.ContentSummary, error) {
 	read := n.beginLongRead(ctx, r.c.User)
 	defer read.end()
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
+
 	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
 		return nil, err
 	}
@@ -410,39 +459,43 @@ func (n *NameNode) computeContentSummary(ctx context.Context, r *request, path s
 	if ino == nil || ino.IsDotSnapshotDir() {
 		return nil, fileNotFoundError(path)
 	}
-	s, ok := n.ns.StartContentSummary(ino.ID)
+	counter, ok := n.ns.StartContentSummary(ino.ID)
 	if !ok {
 		return nil, fileNotFoundError(path)
 	}
-	s.Sum.ECPolicy = ino.EC.String()
+
+	counter.Sum.ECPolicy = ino.EC.String()
 	if ino.IsDir() {
-		s.Sum.ECPolicy = string(n.ns.EffectiveECPolicyName(ino.ID))
+		counter.Sum.ECPolicy = string(n.ns.EffectiveECPolicyName(ino.ID))
 	}
 	if !r.who.IsSuperuser {
-		s.CheckDir = r.who.DirCheck(dfs.Read | dfs.Execute)
+		counter.CheckDir = r.who.DirCheck(dfs.Read | dfs.Execute)
 	}
-	if err := cmp.Or(read.finishWalkLocked(n.ns, s.CountMoreInodes), s.Err()); err != nil {
+
+	if err := cmp.Or(read.finishWalkLocked(n.ns, counter.CountMoreInodes), counter.Err()); err != nil {
 		return nil, err
 	}
-	return &s.Sum, nil
+	return &counter.Sum, nil
 }
 
 // IsFileClosed reports whether the file at path is not under construction.
 func (n *NameNode) IsFileClosed(c *protocol.Caller, path string) (bool, error) {
 	var closed bool
-	err := n.withInodeUnderReadLock(c, "isFileClosed", path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode) error {
+	check := func(_ *request, ino *namespace.Inode) error {
 		if !ino.IsFile() {
 			return &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path is not a file: " + path}
 		}
 		closed = !ino.UnderConstruction
 		return nil
-	})
+	}
+	err := n.withInodeUnderReadLock(c, "isFileClosed", path, permission.RequiredAccess{}, check)
 	return closed, err
 }
 
 // CheckAccess returns an error unless the caller has the wanted access to path.
 func (n *NameNode) CheckAccess(c *protocol.Caller, path string, want dfs.Access) error {
-	err := n.withInodeUnderReadLock(c, "checkAccess", path, permission.RequiredAccess{Target: want}, func(*request, *namespace.Inode) error { return nil })
+	accept := func(*request, *namespace.Inode) error { return nil }
+	err := n.withInodeUnderReadLock(c, "checkAccess", path, permission.RequiredAccess{Target: want}, accept)
 	if dfs.Is(err, dfs.NotFound) {
 		return &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path not found: " + path}
 	}
@@ -451,31 +504,33 @@ func (n *NameNode) CheckAccess(c *protocol.Caller, path string, want dfs.Access)
 
 // LinkTarget always returns an error, because symbolic links are not supported.
 func (n *NameNode) LinkTarget(c *protocol.Caller, path string) (string, error) {
-	err := n.withInodeUnderReadLock(c, "getLinkTarget", path, permission.RequiredAccess{}, func(*request, *namespace.Inode) error {
+	reject := func(*request, *namespace.Inode) error {
 		return &dfs.Error{Kind: dfs.NotLink, Path: path, Msg: "Path " + path + " is not a symbolic link"}
-	})
-	return "", err
+	}
+	return "", n.withInodeUnderReadLock(c, "getLinkTarget", path, permission.RequiredAccess{}, reject)
 }
 
 // PreferredBlockSize returns a file's block size in bytes.
 func (n *NameNode) PreferredBlockSize(c *protocol.Caller, path string) (size int64, err error) {
-	err = n.withInodeUnderReadLock(c, "getPreferredBlockSize", path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode) error {
+	read := func(_ *request, ino *namespace.Inode) error {
 		if !ino.IsFile() {
 			return &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path is not a file: " + path}
 		}
 		size = ino.BlockSize
 		return nil
-	})
+	}
+	err = n.withInodeUnderReadLock(c, "getPreferredBlockSize", path, permission.RequiredAccess{}, read)
 	return size, err
 }
 
 // StoragePolicy returns the effective storage policy of path, which may be inherited.
-func (n *NameNode) StoragePolicy(c *protocol.Caller, path string) (p dfs.Policy, err error) {
-	err = n.withInodeUnderReadLock(c, "getStoragePolicy", path, permission.RequiredAccess{Target: dfs.Read}, func(r *request, ino *namespace.Inode) error {
-		p, _ = dfs.PolicyByID(n.ns.EffectiveStoragePolicy(ino.ID))
+func (n *NameNode) StoragePolicy(c *protocol.Caller, path string) (policy dfs.Policy, err error) {
+	read := func(_ *request, ino *namespace.Inode) error {
+		policy, _ = dfs.PolicyByID(n.ns.EffectiveStoragePolicy(ino.ID))
 		return nil
-	})
-	return p, err
+	}
+	err = n.withInodeUnderReadLock(c, "getStoragePolicy", path, permission.RequiredAccess{Target: dfs.Read}, read)
+	return policy, err
 }
 
 // withInodeUnderReadLock resolves path, which must exist, checks the caller's access and calls fn
@@ -483,7 +538,7 @@ func (n *NameNode) StoragePolicy(c *protocol.Caller, path string) (p dfs.Policy,
 func (n *NameNode) withInodeUnderReadLock(
 	c *protocol.Caller,
 	auditCmd, path string,
-	p permission.RequiredAccess,
+	access permission.RequiredAccess,
 	fn func(r *request, ino *namespace.Inode) error,
 ) error {
 	r, err := n.beginRequest(c)
@@ -491,9 +546,11 @@ func (n *NameNode) withInodeUnderReadLock(
 		return err
 	}
 	defer n.endRequest(r)
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	err = r.resolveAndCheckAccessLocked(path, p)
+
+	err = r.resolveAndCheckAccessLocked(path, access)
 	if err == nil {
 		if ino := r.walk.Last(); ino != nil && !r.walk.EndsInDotSnapshot() {
 			err = fn(r, ino)
@@ -513,24 +570,30 @@ func (r *request) auditWithStatus(err error, cmd, path string) {
 		return
 	}
 	if r.resultPerms.Owner != "" {
-		r.addAuditEntry(nil, cmd, path, "", &dfs.FileStatus{Owner: r.resultPerms.Owner, Group: r.resultPerms.Group, Mode: r.resultPerms.Mode})
+		r.addAuditEntry(nil, cmd, path, "", &dfs.FileStatus{
+			Owner: r.resultPerms.Owner,
+			Group: r.resultPerms.Group,
+			Mode:  r.resultPerms.Mode,
+		})
 		return
 	}
-	var st dfs.FileStatus
+
+	var status dfs.FileStatus
 	r.n.nsMu.RLock()
-	found, _ := r.fileStatusLocked(path, &st)
+	found, _ := r.fileStatusLocked(path, &status)
 	r.n.nsMu.RUnlock()
+
 	if found {
-		r.addAuditEntry(nil, cmd, path, "", &st)
+		r.addAuditEntry(nil, cmd, path, "", &status)
 	} else {
 		r.addAuditEntry(nil, cmd, path, "", nil)
 	}
 }
 
 // describeAwaitedMembers names the members of a pipeline that are absent or stale.
-func describeAwaitedMembers(e *blockmanager.RecoveryEvidence) string {
-	if len(e.Awaited) == 0 {
+func describeAwaitedMembers(evidence *blockmanager.RecoveryEvidence) string {
+	if len(evidence.Awaited) == 0 {
 		return "the DataNodes that have not reported"
 	}
-	return strings.Join(e.Awaited, ", ")
+	return strings.Join(evidence.Awaited, ", ")
 }

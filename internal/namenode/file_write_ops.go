@@ -19,7 +19,9 @@ import (
 )
 
 // Create creates a file and grants its lease to req.Holder.
-func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol.CreateRequest) (*dfs.FileStatus, error) {
+func (n *NameNode) Create(
+	ctx context.Context, c *protocol.Caller, req *protocol.CreateRequest,
+) (*dfs.FileStatus, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -31,10 +33,9 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 		return nil, err
 	}
 
+	prepare := func(r *request) (op.Op, error) { return r.prepareCreateLocked(req, policy) }
 	result, err := r.runMutationWithKMSLookup(ctx, n.zones.NextFileEDEK, func() (any, error) {
-		return n.mutateFileResolvingConflicts(ctx, r, opCreate, req.Path, "CREATE_FILE", req.Holder, func(r *request) (op.Op, error) {
-			return r.prepareCreateLocked(req, policy)
-		})
+		return n.mutateFileResolvingConflicts(ctx, r, opCreate, req.Path, "CREATE_FILE", req.Holder, prepare)
 	})
 	created, _ := result.(*op.CreateResult)
 	if err == nil && created == nil {
@@ -48,12 +49,12 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 	if created.Status.BlockSize == 0 {
 		// This is a retry, and the file has been deleted since the first call. Report success; the
 		// writer finds out when it adds its first block.
-		s := &created.Status
-		s.BlockSize = req.BlockSize
-		s.Replication = req.Replication
-		s.Mode = req.Mode & dfs.ModeMask
-		s.ModTime = r.startTimeMillis()
-		s.Owner = r.who.User
+		status := &created.Status
+		status.BlockSize = req.BlockSize
+		status.Replication = req.Replication
+		status.Mode = req.Mode & dfs.ModeMask
+		status.ModTime = r.startTimeMillis()
+		status.Owner = r.who.User
 	}
 	if r.key.value != "" || created.Retried {
 		n.nsMu.RLock()
@@ -71,16 +72,17 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 // validateCreateRequest validates the parts of a create request that do not depend on the
 // namespace, and returns the storage policy ID.
 func (n *NameNode) validateCreateRequest(req *protocol.CreateRequest) (policy uint8, err error) {
-	f := &n.cfg.Files
+	limits := &n.cfg.Files
 	if err := validateNewInodePath("create", req.Path); err != nil {
 		return 0, err
 	}
-	if req.BlockSize < f.MinBlockSize {
+	if req.BlockSize < limits.MinBlockSize {
 		return 0, &dfs.Error{
 			Kind: dfs.Other,
 			Path: req.Path,
-			Msg: "Specified block size is less than configured minimum value (dfs.namenode.fs-limits.min-block-size): " +
-				strconv.FormatInt(req.BlockSize, 10) + " < " + strconv.FormatInt(f.MinBlockSize, 10),
+			Msg: "Specified block size is less than configured minimum value " +
+				"(dfs.namenode.fs-limits.min-block-size): " +
+				strconv.FormatInt(req.BlockSize, 10) + " < " + strconv.FormatInt(limits.MinBlockSize, 10),
 		}
 	}
 	if req.Holder == "" {
@@ -91,14 +93,18 @@ func (n *NameNode) validateCreateRequest(req *protocol.CreateRequest) (policy ui
 	}
 
 	if req.StoragePolicy != "" {
-		p, ok := dfs.PolicyByName(req.StoragePolicy)
+		named, ok := dfs.PolicyByName(req.StoragePolicy)
 		if !ok {
-			return 0, &dfs.Error{Kind: dfs.IllegalArgument, Path: req.Path, Msg: "Cannot find a block policy with the name " + req.StoragePolicy}
+			return 0, &dfs.Error{
+				Kind: dfs.IllegalArgument,
+				Path: req.Path,
+				Msg:  "Cannot find a block policy with the name " + req.StoragePolicy,
+			}
 		}
-		if err := n.checkRAID5PolicyAllowed(p, req.Path); err != nil {
+		if err := n.checkRAID5PolicyAllowed(named, req.Path); err != nil {
 			return 0, err
 		}
-		policy = p.ID
+		policy = named.ID
 	}
 	if req.Flags&protocol.CreateFlagLazyPersist != 0 {
 		policy = dfs.PolicyLazyPersist
@@ -106,25 +112,28 @@ func (n *NameNode) validateCreateRequest(req *protocol.CreateRequest) (policy ui
 	return policy, nil
 }
 
+// prepareCreateLocked validates a create and returns its edit, which grants a lease to req.Holder.
 func (r *request) prepareCreateLocked(req *protocol.CreateRequest, policy uint8) (op.Op, error) {
-	o, err := r.newCreateOpLocked(req, policy)
+	edit, err := r.newCreateOpLocked(req, policy)
 	if err != nil {
 		return nil, err
 	}
 	r.renewLeaseBeforeGrant(req.Holder)
-	return o, nil
+	return edit, nil
 }
 
+// newCreateOpLocked is prepareCreateLocked without the renewal of the lease.
 func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (*op.Create, error) {
-	if err := r.resolveAndCheckAccessLocked(req.Path, permission.RequiredAccess{Ancestor: dfs.Write, Create: true}); err != nil {
+	access := permission.RequiredAccess{Ancestor: dfs.Write, Create: true}
+	if err := r.resolveAndCheckAccessLocked(req.Path, access); err != nil {
 		return nil, err
 	}
-	w := &r.walk
-	if len(w.Names) > 0 && w.Names[0] == reservedName {
+	walk := &r.walk
+	if len(walk.Names) > 0 && walk.Names[0] == reservedName {
 		return nil, &dfs.Error{Kind: dfs.InvalidPath, Path: req.Path, Msg: "Invalid path name " + req.Path}
 	}
 
-	o := &op.Create{
+	edit := &op.Create{
 		Mode:         r.chooseModeLocked(req.Mode, req.Unmasked, req.HasUnmasked),
 		Unmasked:     req.Unmasked & dfs.ModeMask,
 		HasUnmasked:  req.HasUnmasked && !r.n.cfg.Attrs.MaskInherited,
@@ -142,37 +151,39 @@ func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (
 	}
 
 	// The edit names the deepest ancestor that exists, and the path from there.
-	k := min(len(w.Inodes), len(w.Names))
-	o.Parent, o.Names = w.Inodes[k-1].ID, w.Names[k-1:]
+	depth := min(len(walk.Inodes), len(walk.Names))
+	edit.Parent, edit.Names = walk.Inodes[depth-1].ID, walk.Names[depth-1:]
 
 	if policy == dfs.PolicyUnspecified {
-		if inherited, ok := dfs.PolicyByID(r.n.ns.EffectiveStoragePolicy(o.Parent)); ok && inherited.OnCreate {
-			o.Policy = inherited.ID
+		inherited, ok := dfs.PolicyByID(r.n.ns.EffectiveStoragePolicy(edit.Parent))
+		if ok && inherited.OnCreate {
+			edit.Policy = inherited.ID
 		}
 	}
+
 	var err error
-	o.ECPolicy, err = r.n.chooseECPolicyLocked(req, o.Parent)
-	if err == nil && o.ECPolicy == 0 {
+	edit.ECPolicy, err = r.n.chooseECPolicyLocked(req, edit.Parent)
+	if err == nil && edit.ECPolicy == 0 {
 		err = r.n.validateReplicationFactor(req.Path, req.Replication)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	if old := w.Last(); old != nil {
-		o.Existing = old.ID
+	if old := walk.Last(); old != nil {
+		edit.Existing = old.ID
 		err = r.checkOverwriteAllowedLocked(old, req)
 	} else {
-		err = cmp.Or(r.checkObjectLimitLocked(), r.validateNewPathComponents(w, req.Path))
+		err = cmp.Or(r.checkObjectLimitLocked(), r.validateNewPathComponents(walk, req.Path))
 	}
 	if err != nil {
 		return nil, err
 	}
 
 	key, err := r.newFileEDEKLocked(req)
-	o.Head = r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, len(w.Inodes)))
-	o.Key = []byte(key)
-	return o, err
+	edit.Head = r.newAtMostOnceOpHeader(r.pathPermissionsHash(walk, len(walk.Inodes)))
+	edit.Key = []byte(key)
+	return edit, err
 }
 
 // renewLeaseBeforeGrant renews holder's lease before the edit that opens a file is applied.
@@ -181,19 +192,23 @@ func (r *request) renewLeaseBeforeGrant(holder string) {
 	r.n.leases.renewals.RecordOpen(holder, r.now)
 }
 
-// checkCreatePathLocked makes the checks of a create's resolved path that HDFS makes before it looks
-// at the file's other attributes.
+// checkCreatePathLocked makes the checks of a create's resolved path that HDFS makes before it
+// looks at the file's other attributes.
 func (r *request) checkCreatePathLocked(req *protocol.CreateRequest) error {
-	w := &r.walk
-	switch old := w.Last(); {
+	walk := &r.walk
+	switch old := walk.Last(); {
 	case old != nil && old.IsDir():
 		return &dfs.Error{Kind: dfs.AlreadyExists, Path: req.Path, Msg: req.Path + " already exists as a directory"}
 	case old != nil && req.Flags&protocol.CreateFlagOverwrite != 0:
-		return r.who.CheckPermission(w, permission.RequiredAccess{Target: dfs.Write})
-	case w.Parent() == nil && !req.CreateParent:
-		return parentNotFoundError(w)
+		return r.who.CheckPermission(walk, permission.RequiredAccess{Target: dfs.Write})
+	case walk.Parent() == nil && !req.CreateParent:
+		return parentNotFoundError(walk)
 	case old == nil && req.Flags&protocol.CreateFlagCreate == 0:
-		return &dfs.Error{Kind: dfs.NotFound, Path: req.Path, Msg: "Can't overwrite non-existent " + req.Path + " for client " + r.clientMachine()}
+		return &dfs.Error{
+			Kind: dfs.NotFound,
+			Path: req.Path,
+			Msg:  "Can't overwrite non-existent " + req.Path + " for client " + r.clientMachine(),
+		}
 	}
 	return nil
 }
@@ -208,13 +223,19 @@ func (r *request) checkOverwriteAllowedLocked(old *namespace.Inode, req *protoco
 			return err
 		}
 	}
-	return &dfs.Error{Kind: dfs.AlreadyExists, Path: req.Path, Msg: req.Path + " for client " + r.clientMachine() + " already exists"}
+	return &dfs.Error{
+		Kind: dfs.AlreadyExists,
+		Path: req.Path,
+		Msg:  req.Path + " for client " + r.clientMachine() + " already exists",
+	}
 }
 
 // Append reopens a file and grants its lease to holder. It returns the last block, or nil if that
 // is full or absent. If the block has no locations, the client must start a new block. The status
 // may have a lower replication than the file; see degraded_pipeline.go.
-func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error) {
+func (n *NameNode) Append(
+	ctx context.Context, c *protocol.Caller, path, holder string, flags uint32,
+) (*dfs.LocatedBlock, *dfs.FileStatus, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, nil, err
@@ -239,122 +260,148 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 		return nil, nil, err
 	}
 
-	a, ok := result.(*op.AppendResult)
+	appended, ok := result.(*op.AppendResult)
 	if !ok {
 		return nil, nil, unexpectedResultError("append")
 	}
-	if a.Status.BlockSize == 0 { // the file was deleted between the first call and its retry
-		return nil, nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Failed to append to file " + path + ": it was deleted concurrently"}
+	if appended.Status.BlockSize == 0 { // the file was deleted between the first call and its retry
+		return nil, nil, &dfs.Error{
+			Kind: dfs.NotFound,
+			Path: path,
+			Msg:  "Failed to append to file " + path + ": it was deleted concurrently",
+		}
 	}
 	if !r.cached {
 		n.leases.renewals.RecordOpen(holder, r.now)
 	}
 
 	var plan blockmanager.AppendPlan
-	if a.Last != nil {
-		plan = n.planAppend(ctx, a, flags)
+	if appended.Last != nil {
+		plan = n.planAppend(ctx, appended, flags)
 	}
 
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	r.addEncryptionInfoLocked(path, &a.Status)
-	if a.Last == nil {
-		last, ok := n.ns.LastBlock(a.Status.ID)
+	r.addEncryptionInfoLocked(path, &appended.Status)
+	if appended.Last == nil {
+		last, ok := n.ns.LastBlock(appended.Status.ID)
 		if flags&protocol.CreateFlagNewBlock == 0 || !ok {
-			return nil, &a.Status, nil
+			return nil, &appended.Status, nil
 		}
 		// Return the last block without locations: the client only passes it back to AddBlock.
-		return &dfs.LocatedBlock{Block: last.Block, PoolID: n.cluster.PoolID, Offset: last.Offset}, &a.Status, nil
+		located := &dfs.LocatedBlock{Block: last.Block, PoolID: n.cluster.PoolID, Offset: last.Offset}
+		return located, &appended.Status, nil
 	}
 
 	if !r.cached {
-		n.blocks.RecordOpeningCall(a.Last.ID, c.ID)
+		n.blocks.RecordOpeningCall(appended.Last.ID, c.ID)
 	}
-	lb := r.locateBlockLocked(new(locationArena), *a.Last)
-	lb.Locs = plan.Locs
+	located := r.locateBlockLocked(new(locationArena), *appended.Last)
+	located.Locs = plan.Locs
 
 	// Check access before issuing a write token, because a result from the retry cache has skipped
 	// the permission checks.
-	if err := r.checkBlockWriteAccessLocked(a.Status.ID); err != nil {
+	if err := r.checkBlockWriteAccessLocked(appended.Status.ID); err != nil {
 		return nil, nil, err
 	}
 
-	status := a.Status
+	status := appended.Status
 	if flags&protocol.CreateFlagTrueReplication == 0 {
 		status.Replication = min(status.Replication, uint16(plan.Replication))
 	}
-	padding := n.computePaddingLocked(a.Status.ID, lb.ID)
-	lb.Offset -= padding
-	lb.Length += padding
-	return r.attachPaddedBlockToken(&lb, token.ModeWrite, padding), &status, nil
+	padding := n.computePaddingLocked(appended.Status.ID, located.ID)
+	located.Offset -= padding
+	located.Length += padding
+	return r.attachPaddedBlockToken(&located, token.ModeWrite, padding), &status, nil
 }
 
 // prepareAppendLocked validates an append and decides whether it starts a new block.
 func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op, error) {
-	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write, FileOnly: true}); err != nil {
+	access := permission.RequiredAccess{Target: dfs.Write, FileOnly: true}
+	if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
 		return nil, err
 	}
-	f := r.walk.Last()
-	if f == nil {
-		return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Failed to append to non-existent file " + path + " for client " + r.clientMachine()}
+
+	file := r.walk.Last()
+	if file == nil {
+		return nil, &dfs.Error{
+			Kind: dfs.NotFound,
+			Path: path,
+			Msg:  "Failed to append to non-existent file " + path + " for client " + r.clientMachine(),
+		}
 	}
-	if !f.IsFile() {
-		return nil, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Cannot append to directory " + path + "; already exists as a directory."}
+	if !file.IsFile() {
+		return nil, &dfs.Error{
+			Kind: dfs.AlreadyExists,
+			Path: path,
+			Msg:  "Cannot append to directory " + path + "; already exists as a directory.",
+		}
 	}
-	if f.EC != nil && flags&protocol.CreateFlagNewBlock == 0 {
+	if file.EC != nil && flags&protocol.CreateFlagNewBlock == 0 {
 		return nil, namespace.ErrStripedAppend()
 	}
-	if f.UnderConstruction {
-		return nil, r.leaseConflictErrorLocked(f, path, "APPEND_FILE", holder)
+	if file.UnderConstruction {
+		return nil, r.leaseConflictErrorLocked(file, path, "APPEND_FILE", holder)
 	}
 
 	zone := zones.FindZone(r.n.ns, r.walk.Inodes)
 	needsKey := zone.ID != 0 && !isReservedRawPath(path)
-	if needsKey && zone.FileEncryptionInfo(r.n.ns, f.ID) == nil {
-		return nil, dfs.Errorf(dfs.Other, "Cannot append to %s: it is in an encryption zone but has no key, so the bytes would not be encrypted.", path)
+	if needsKey && zone.FileEncryptionInfo(r.n.ns, file.ID) == nil {
+		return nil, dfs.Errorf(dfs.Other, "Cannot append to %s: it is in an encryption zone but has no key, "+
+			"so the bytes would not be encrypted.", path)
 	}
 
-	last, ok := r.n.ns.LastBlock(f.ID)
+	last, ok := r.n.ns.LastBlock(file.ID)
 	newBlock := flags&protocol.CreateFlagNewBlock != 0 ||
-		(ok && !r.n.canAppendAtOffsetLocked(f, last, holder)) ||
-		r.n.ns.SnapshotRequiresAppendToNewBlock(f.ID)
+		(ok && !r.n.canAppendAtOffsetLocked(file, last, holder)) ||
+		r.n.ns.SnapshotRequiresAppendToNewBlock(file.ID)
 	var pipeline []blockrecovery.Member
 	if !newBlock {
-		if err := r.checkLastBlockReplicatedLocked(f, path); err != nil {
+		if err := r.checkLastBlockReplicatedLocked(file, path); err != nil {
 			return nil, err
 		}
-		pipeline = r.n.listReopenedPipelineLocked(f.ID, f.Length)
+		pipeline = r.n.listReopenedPipelineLocked(file.ID, file.Length)
 	}
 
 	r.renewLeaseBeforeGrant(holder)
-	return &op.Append{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), File: f.ID, Holder: holder,
-		Machine: r.clientMachine(), NewBlock: newBlock, Pipeline: pipeline}, nil
+	return &op.Append{
+		Head:     r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
+		File:     file.ID,
+		Holder:   holder,
+		Machine:  r.clientMachine(),
+		NewBlock: newBlock,
+		Pipeline: pipeline,
+	}, nil
 }
 
 // waitForLastBlockReplicas waits at most Files.AddBlockWait for a file's last block to be ready for
 // an append. Reports may be in flight, and many clients do not retry an append.
 func (r *request) waitForLastBlockReplicas(ctx context.Context, path string) {
 	var last op.BlockInfo
-	_, _ = r.n.waitForReplicas(ctx, func() (bool, error) { // the caller's next attempt finds any error
+	isReplicated := func() (bool, error) {
 		if err := r.resolvePathLocked(&r.walk, path); err != nil {
 			return false, err
 		}
-		f, err := requireFileInode(&r.walk, path)
+		file, err := requireFileInode(&r.walk, path)
 		if err != nil {
 			return false, err
 		}
-		last, _ = r.n.ns.LastBlock(f.ID)
-		return r.checkLastBlockReplicatedLocked(f, path) == nil, nil
-	}, func() []dfs.Block { return []dfs.Block{last.Block} })
+		last, _ = r.n.ns.LastBlock(file.ID)
+		return r.checkLastBlockReplicatedLocked(file, path) == nil, nil
+	}
+	awaitedBlocks := func() []dfs.Block { return []dfs.Block{last.Block} }
+
+	// The caller's next attempt finds any error.
+	_, _ = r.n.waitForReplicas(ctx, isReplicated, awaitedBlocks)
 }
 
 // checkLastBlockReplicatedLocked returns a Retriable error if the block to append to has no known
 // replica. Just after startup or failover it requires full replication while a block report is
 // outstanding, because appended data would miss the replicas that are not reported yet.
-func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string) error {
+func (r *request) checkLastBlockReplicatedLocked(file *namespace.Inode, path string) error {
 	n := r.n
-	last, ok := n.ns.LastBlock(f.ID)
-	startsNewBlock := !ok || last.Length >= f.BlockSize || last.Group != 0
+	last, ok := n.ns.LastBlock(file.ID)
+	startsNewBlock := !ok || last.Length >= file.BlockSize || last.Group != 0
 	if startsNewBlock {
 		return nil
 	}
@@ -364,7 +411,8 @@ func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string
 	isNewlyActive := r.now.Sub(n.active.activeSince()) < reportGracePeriod
 	if isNewlyActive && n.blocks.ExpectsFullReport() {
 		_, live := n.blocks.SafeModeCounts()
-		want = max(1, min(replicationForNewBlock(n.ns.EffectiveStoragePolicy(f.ID), f.Replication), live))
+		replication := replicationForNewBlock(n.ns.EffectiveStoragePolicy(file.ID), file.Replication)
+		want = max(1, min(replication, live))
 	}
 
 	// Count the expected replicas too, whose reports may be in flight.
@@ -374,15 +422,22 @@ func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string
 	return &dfs.Error{
 		Kind: dfs.Retriable,
 		Path: path,
-		Msg:  "append: lastBlock=" + last.Block.String() + " of src=" + path + " is not sufficiently replicated yet.",
+		Msg: "append: lastBlock=" + last.Block.String() + " of src=" + path +
+			" is not sufficiently replicated yet.",
 	}
 }
 
 // Truncate shortens a file to length. It returns false if the DataNodes must first truncate the
 // last block. The NameNode holds the lease meanwhile, which ensures that the recovery finishes.
-func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string, length int64, holder string) (bool, error) {
+func (n *NameNode) Truncate(
+	ctx context.Context, c *protocol.Caller, path string, length int64, holder string,
+) (bool, error) {
 	if length < 0 {
-		return false, &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "Cannot truncate to a negative file size: " + strconv.FormatInt(length, 10) + "."}
+		return false, &dfs.Error{
+			Kind: dfs.IllegalArgument,
+			Path: path,
+			Msg:  "Cannot truncate to a negative file size: " + strconv.FormatInt(length, 10) + ".",
+		}
 	}
 	r, err := n.beginRequest(c)
 	if err != nil {
@@ -391,56 +446,68 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 	defer n.endRequest(r)
 
 	inProgress := false // whether a truncate to this length has already begun
-	result, err := n.mutateFileResolvingConflicts(ctx, r, opTruncate, path, "TRUNCATE_FILE", holder, func(r *request) (op.Op, error) {
-		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
-			return nil, err
-		}
-		f, err := requireFileInode(&r.walk, path)
-		if err != nil {
-			return nil, err
-		}
-
-		// Skip lease recovery for an open striped file, because striped files can't be truncated
-		// anyway.
-		if f.UnderConstruction && f.EC == nil {
-			if open, ok := n.ns.LookupOpenFile(f.ID); ok && open.TruncateLength == length {
-				inProgress = true
-				return nil, nil
-			}
-			return nil, r.leaseConflictErrorLocked(f, path, "TRUNCATE_FILE", holder)
-		}
-		if err := n.rejectTruncateOfLostGroupMemberLocked(f.ID, length); err != nil {
-			return nil, err
-		}
-
-		return &op.Truncate{
-			Head:     r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
-			File:     f.ID,
-			Length:   length,
-			Holder:   recoveryHolder,
-			Machine:  r.clientMachine(),
-			Pipeline: n.listReopenedPipelineLocked(f.ID, length),
-		}, nil
-	})
+	prepare := func(r *request) (op.Op, error) {
+		edit, err := r.prepareTruncateLocked(path, length, holder)
+		inProgress = edit == nil && err == nil
+		return edit, err
+	}
+	result, err := n.mutateFileResolvingConflicts(ctx, r, opTruncate, path, "TRUNCATE_FILE", holder, prepare)
 	r.auditWithStatus(err, opTruncate.name, path)
 	if err != nil || inProgress {
 		return false, err
 	}
 
-	t, ok := result.(*op.TruncateResult)
+	truncated, ok := result.(*op.TruncateResult)
 	if !ok {
 		return false, unexpectedResultError("truncate")
 	}
-	if !t.Done && t.GenStamp != 0 { // a retried truncate has already scheduled its block recovery
-		n.leases.scheduleTruncateRecovery(t)
+	// A retried truncate has already scheduled its block recovery.
+	if !truncated.Done && truncated.GenStamp != 0 {
+		n.leases.scheduleTruncateRecovery(truncated)
 	}
-	return t.Done, nil
+	return truncated.Done, nil
 }
 
-// mutateFileResolvingConflicts is like mutateNamespace, but a writer whose lease has passed the soft
-// limit first loses the file. If the file cannot be closed immediately, block recovery starts and
-// the caller must retry.
-func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request, call operation, path, op, holder string, prepare prepareFunc) (any, error) {
+// prepareTruncateLocked validates a truncate. It returns no edit if a truncate to the same length
+// has already begun.
+func (r *request) prepareTruncateLocked(path string, length int64, holder string) (op.Op, error) {
+	n := r.n
+	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
+		return nil, err
+	}
+	file, err := requireFileInode(&r.walk, path)
+	if err != nil {
+		return nil, err
+	}
+
+	// Skip lease recovery for an open striped file, because striped files can't be truncated
+	// anyway.
+	if file.UnderConstruction && file.EC == nil {
+		if open, ok := n.ns.LookupOpenFile(file.ID); ok && open.TruncateLength == length {
+			return nil, nil
+		}
+		return nil, r.leaseConflictErrorLocked(file, path, "TRUNCATE_FILE", holder)
+	}
+	if err := n.rejectTruncateOfLostGroupMemberLocked(file.ID, length); err != nil {
+		return nil, err
+	}
+
+	return &op.Truncate{
+		Head:     r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
+		File:     file.ID,
+		Length:   length,
+		Holder:   recoveryHolder,
+		Machine:  r.clientMachine(),
+		Pipeline: n.listReopenedPipelineLocked(file.ID, length),
+	}, nil
+}
+
+// mutateFileResolvingConflicts is like mutateNamespace, but a writer whose lease has passed the
+// soft limit first loses the file. If the file cannot be closed immediately, block recovery starts
+// and the caller must retry. action names the call in error messages, such as CREATE_FILE.
+func (n *NameNode) mutateFileResolvingConflicts(
+	ctx context.Context, r *request, call operation, path, action, holder string, prepare prepareFunc,
+) (any, error) {
 	for {
 		result, err := n.mutateNamespace(ctx, r, call, path, prepare)
 		var expired *softLimitExpiredError
@@ -456,14 +523,8 @@ func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request,
 			return nil, err
 		}
 		if !closed {
-			return nil, newLeaseConflictError(
-				dfs.RecoveryInProgress,
-				op,
-				path,
-				holder,
-				r.clientMachine(),
-				"because lease recovery is in progress. Try again later.",
-			)
+			return nil, newLeaseConflictError(dfs.RecoveryInProgress, action, path, holder, r.clientMachine(),
+				"because lease recovery is in progress. Try again later.")
 		}
 	}
 }
@@ -478,44 +539,41 @@ func (e *softLimitExpiredError) Error() string { return "namenode: the writer's 
 
 // leaseConflictErrorLocked returns the error that explains why holder cannot open the already open
 // file f. It is a *softLimitExpiredError if the old lease can be released.
-func (r *request) leaseConflictErrorLocked(f *namespace.Inode, path, op, holder string) error {
+func (r *request) leaseConflictErrorLocked(f *namespace.Inode, path, action, holder string) error {
 	open, ok := r.n.ns.LookupOpenFile(f.ID)
 	if !ok {
-		return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because the file is under construction but no leases found.")
+		return newLeaseConflictError(dfs.BeingCreated, action, path, holder, r.clientMachine(),
+			"because the file is under construction but no leases found.")
 	}
-	if _, recovering := r.n.leases.recoveries.FileRecoveryStatus(f.ID); recovering || open.Holder == recoveryHolder {
-		return newLeaseConflictError(
-			dfs.RecoveryInProgress,
-			op,
-			path,
-			holder,
-			r.clientMachine(),
-			"because another recovery is in progress by "+open.Holder+" on "+open.Machine,
-		)
-	}
-	if open.Holder == holder {
-		return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because "+holder+" is already the current lease holder.")
-	}
-	if r.n.leases.renewals.IsSoftExpired(open.Holder, r.now) {
+
+	_, recovering := r.n.leases.recoveries.FileRecoveryStatus(f.ID)
+	switch {
+	case recovering || open.Holder == recoveryHolder:
+		return newLeaseConflictError(dfs.RecoveryInProgress, action, path, holder, r.clientMachine(),
+			"because another recovery is in progress by "+open.Holder+" on "+open.Machine)
+	case open.Holder == holder:
+		return newLeaseConflictError(dfs.BeingCreated, action, path, holder, r.clientMachine(),
+			"because "+holder+" is already the current lease holder.")
+	case r.n.leases.renewals.IsSoftExpired(open.Holder, r.now):
 		return &softLimitExpiredError{f.ID, open.Holder}
 	}
-	return newLeaseConflictError(
-		dfs.BeingCreated,
-		op,
-		path,
-		holder,
-		r.clientMachine(),
-		"because this file lease is currently owned by "+open.Holder+" on "+open.Machine,
-	)
+	return newLeaseConflictError(dfs.BeingCreated, action, path, holder, r.clientMachine(),
+		"because this file lease is currently owned by "+open.Holder+" on "+open.Machine)
 }
 
-func newLeaseConflictError(kind dfs.Kind, op, path, holder, clientMachine, reason string) error {
-	return &dfs.Error{Kind: kind, Path: path, Msg: "Failed to " + op + " " + path + " for " + holder + " on " + clientMachine + " " + reason}
+func newLeaseConflictError(kind dfs.Kind, action, path, holder, clientMachine, reason string) error {
+	return &dfs.Error{
+		Kind: kind,
+		Path: path,
+		Msg:  "Failed to " + action + " " + path + " for " + holder + " on " + clientMachine + " " + reason,
+	}
 }
 
 // Complete closes a file and reports whether it did. The last blocks must have reached minimum
 // replication. Complete waits briefly for that, because many clients do not retry after false.
-func (n *NameNode) Complete(ctx context.Context, c *protocol.Caller, path, holder string, last *dfs.Block, file dfs.InodeID) (bool, error) {
+func (n *NameNode) Complete(
+	ctx context.Context, c *protocol.Caller, path, holder string, last *dfs.Block, file dfs.InodeID,
+) (bool, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return false, err
@@ -524,46 +582,52 @@ func (n *NameNode) Complete(ctx context.Context, c *protocol.Caller, path, holde
 	return n.completeFile(ctx, r, path, holder, last, file)
 }
 
-func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder string, last *dfs.Block, file dfs.InodeID) (bool, error) {
-	o := &op.Close{Head: r.newIdempotentOpHeader(0), Holder: holder}
+func (n *NameNode) completeFile(
+	ctx context.Context, r *request, path, holder string, last *dfs.Block, file dfs.InodeID,
+) (bool, error) {
+	edit := &op.Close{Head: r.newIdempotentOpHeader(0), Holder: holder}
 	var waitFor [2]dfs.Block
 	var isClosed bool
-	ready := func() (bool, error) {
+
+	// isReady validates the call, fills in the edit, and reports whether the last blocks have
+	// reached minimum replication. waitForReplicas calls it under the namespace read lock.
+	isReady := func() (bool, error) {
 		if err := n.safeMode.RejectIfInSafeMode("complete file", path, r.now); err != nil {
 			return false, err
 		}
-		f, err := r.resolveOpenFileLocked(path, file, holder)
+		ino, err := r.resolveOpenFileLocked(path, file, holder)
 		if err != nil {
 			return false, err
 		}
-		stored, _ := n.ns.LastBlock(f.ID)
+		stored, _ := n.ns.LastBlock(ino.ID)
 		if last == nil { // colinmarc/hdfs names the block only in its first attempt
 			last = n.blocks.LookupPendingClose(stored.ID)
 		}
 
-		isClosed = !f.UnderConstruction
-		o.File, o.Last = f.ID, dfs.Block{}
+		isClosed = !ino.UnderConstruction
+		edit.File, edit.Last = ino.ID, dfs.Block{}
 		if last != nil {
-			o.Last = n.removePaddingLocked(f.ID, *last)
+			edit.Last = n.removePaddingLocked(ino.ID, *last)
 		}
-		if err := n.ns.Precheck(o); err != nil {
+		if err := n.ns.Precheck(edit); err != nil {
 			return false, err
 		}
-		if err := r.checkCompleteLocked(&f, holder, last); err != nil {
+		if err := r.checkCompleteLocked(&ino, holder, last); err != nil {
 			return false, err
 		}
 
 		if last == nil { // name the block, so that the edit fails if an addBlock overtakes it
-			o.Last = stored.Block
+			edit.Last = stored.Block
 		}
-		return n.hasMinReplicationLocked(n.collectIncompleteBlocksLocked(waitFor[:0], f.ID, last)), nil
+		return n.hasMinReplicationLocked(n.collectIncompleteBlocksLocked(waitFor[:0], ino.ID, last)), nil
 	}
+	awaitedBlocks := func() []dfs.Block { return n.collectIncompleteBlocksLocked(nil, edit.File, last) }
 
 	for {
 		term := n.ActiveTerm()
-		ok, err := n.waitForReplicas(ctx, ready, func() []dfs.Block { return n.collectIncompleteBlocksLocked(nil, o.File, last) })
+		ok, err := n.waitForReplicas(ctx, isReady, awaitedBlocks)
 		if !ok && err == nil && last != nil {
-			n.recordPendingClose(o.File, *last)
+			n.recordPendingClose(edit.File, *last)
 		}
 		if !ok || err != nil {
 			return false, err
@@ -573,8 +637,8 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 			return err == nil, err
 		}
 
-		o.Time = n.NowMillis()
-		result, err := n.Propose(ctx, o)
+		edit.Time = n.NowMillis()
+		result, err := n.Propose(ctx, edit)
 		change, _ := result.(*op.BlockChange)
 		wasOvertaken := change != nil && !change.Changed // by a close that may have had another length
 		if !wasOvertaken && !dfs.Is(err, dfs.Conflict) {
@@ -609,12 +673,15 @@ func (r *request) resolveOpenFileLocked(path string, file dfs.InodeID, holder st
 		}
 	}
 
-	files := "Holder " + holder + " does not have any open files."
-	if k := r.n.ns.LeaseCount(holder); k > 0 {
-		files = "[Lease.  Holder: " + holder + ", pending creates: " + strconv.Itoa(k) + "]"
+	leaseText := "Holder " + holder + " does not have any open files."
+	if count := r.n.ns.LeaseCount(holder); count > 0 {
+		leaseText = "[Lease.  Holder: " + holder + ", pending creates: " + strconv.Itoa(count) + "]"
 	}
-	return namespace.Inode{}, &dfs.Error{Kind: dfs.NotFound, Path: path,
-		Msg: "File does not exist: " + path + " (inode " + strconv.FormatUint(uint64(file), 10) + ") " + files}
+	return namespace.Inode{}, &dfs.Error{
+		Kind: dfs.NotFound,
+		Path: path,
+		Msg:  "File does not exist: " + path + " (inode " + strconv.FormatUint(uint64(file), 10) + ") " + leaseText,
+	}
 }
 
 // checkWriterLocked checks that the caller may write a file's blocks, and has a client name. In an
@@ -628,7 +695,9 @@ func (r *request) checkWriterLocked(file dfs.InodeID, holder string) error {
 
 // collectIncompleteBlocksLocked appends the file's incomplete blocks to dst, using the length that
 // the writer reported for the last block unless that is committed.
-func (n *NameNode) collectIncompleteBlocksLocked(dst []dfs.Block, file dfs.InodeID, last *dfs.Block) []dfs.Block {
+func (n *NameNode) collectIncompleteBlocksLocked(
+	dst []dfs.Block, file dfs.InodeID, last *dfs.Block,
+) []dfs.Block {
 	if b, ok := n.ns.PenultimateBlock(file); ok && b.State != protocol.BlockCompleted {
 		dst = append(dst, b.Block)
 	}
@@ -652,8 +721,11 @@ func (n *NameNode) hasMinReplicationLocked(blocks []dfs.Block) bool {
 }
 
 // Fsync records the length of the block under construction, unless length is -1. All other metadata
-// of the file is already durable. Clients also call it after an hflush, so the length is only a hint.
-func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder string, length int64, file dfs.InodeID) error {
+// of the file is already durable. Clients also call it after an hflush, so the length is only a
+// hint.
+func (n *NameNode) Fsync(
+	ctx context.Context, c *protocol.Caller, path, holder string, length int64, file dfs.InodeID,
+) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
@@ -661,33 +733,47 @@ func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder s
 	defer n.endRequest(r)
 
 	_, err = n.mutateNamespace(ctx, r, opFsync, path, func(r *request) (op.Op, error) {
-		f, err := r.resolveOpenFileLocked(path, file, holder)
-		if err != nil {
-			return nil, err
-		}
-
-		last, ok := n.ns.LastBlock(f.ID)
-		length := length - n.computePaddingLocked(f.ID, last.ID)
-		// The call names no block. If the network has delayed it, its length is of an earlier one.
-		if length > last.Length && c.ID.Precedes(n.blocks.LookupOpeningCall(last.ID)) {
-			length = -1
-		}
-		o := &op.UpdateBlocks{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Action: op.BlockLength, Block: last.Block}
-		if length > last.Length {
-			o.Block.Length = length
-		}
-
-		// A file without blocks has nothing to update, but the caller must still hold its lease:
-		// lease recovery may have dropped the block that the caller is syncing.
-		open, isOpen := n.ns.LookupOpenFile(f.ID)
-		holdsLease := isOpen && open.Holder == holder
-		if err := n.ns.Precheck(o); err != nil && (ok || !holdsLease) {
-			return nil, err
-		}
-		if !ok || length <= last.Length {
-			return nil, nil
-		}
-		return o, nil
+		return r.prepareFsyncLocked(path, holder, length, file)
 	})
 	return err
+}
+
+// prepareFsyncLocked validates an fsync. It returns no edit unless the last block has grown beyond
+// its logged length.
+func (r *request) prepareFsyncLocked(path, holder string, length int64, id dfs.InodeID) (op.Op, error) {
+	n := r.n
+	file, err := r.resolveOpenFileLocked(path, id, holder)
+	if err != nil {
+		return nil, err
+	}
+
+	last, hasBlocks := n.ns.LastBlock(file.ID)
+	length -= n.computePaddingLocked(file.ID, last.ID)
+	// The call names no block. If the network has delayed it, its length is of an earlier one.
+	if length > last.Length && r.c.ID.Precedes(n.blocks.LookupOpeningCall(last.ID)) {
+		length = -1
+	}
+
+	edit := &op.UpdateBlocks{
+		Head:   r.newIdempotentOpHeader(0),
+		File:   file.ID,
+		Holder: holder,
+		Action: op.BlockLength,
+		Block:  last.Block,
+	}
+	if length > last.Length {
+		edit.Block.Length = length
+	}
+
+	// A file without blocks has nothing to update, but the caller must still hold its lease:
+	// lease recovery may have dropped the block that the caller is syncing.
+	open, isOpen := n.ns.LookupOpenFile(file.ID)
+	holdsLease := isOpen && open.Holder == holder
+	if err := n.ns.Precheck(edit); err != nil && (hasBlocks || !holdsLease) {
+		return nil, err
+	}
+	if !hasBlocks || length <= last.Length {
+		return nil, nil
+	}
+	return edit, nil
 }

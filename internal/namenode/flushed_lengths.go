@@ -36,10 +36,13 @@ const (
 // as if each writer had called fsync. It returns the files for which that has failed, in inode
 // order. It takes at most flushedLengthTimeout, blocks no other call, and requires superuser
 // privilege.
-func (n *NameNode) LogFlushedLengths(ctx context.Context, c *protocol.Caller, path string) ([]control.UnknownLength, error) {
+func (n *NameNode) LogFlushedLengths(
+	ctx context.Context, c *protocol.Caller, path string,
+) ([]control.UnknownLength, error) {
 	if err := n.ConfirmActive(ctx); err != nil {
 		return nil, err
 	}
+
 	files, more, err := n.OpenFiles(c, 0, path, false)
 	for more && err == nil {
 		var page []dfs.OpenFile
@@ -108,22 +111,33 @@ func (l *lengthCollector) logLength(ctx context.Context, file *dfs.OpenFile) err
 	}
 
 	_, err = n.mutateNamespace(ctx, r, opFsync, file.Path, func(r *request) (op.Op, error) {
-		open, isOpen := n.ns.LookupOpenFile(file.ID)
-		last, _ := n.ns.LastBlock(file.ID)
-		switch {
-		case !isOpen, last.ID != block.ID, last.State != protocol.BlockUnderConstruction:
-			return nil, nil // the block has been finished meanwhile, which logs its length
-		case last.GenStamp != block.GenStamp:
-			return nil, dfs.Errorf(dfs.Retriable, "the pipeline of %s keeps changing", block.ID)
-		case fetchErr != nil, block.Length <= last.Length:
-			return nil, fetchErr
-		}
-		return &op.UpdateBlocks{
-			Head: r.newIdempotentOpHeader(0), File: file.ID, Holder: open.Holder,
-			Action: op.BlockLength, Block: block,
-		}, nil
+		return r.prepareFlushedLengthLocked(file.ID, block, fetchErr)
 	})
 	return err
+}
+
+// prepareFlushedLengthLocked returns the edit that logs the length of block, or no edit if the
+// logged length covers it. fetchErr is the error, if any, from asking the DataNodes for the length.
+// It counts only if the block is still being written.
+func (r *request) prepareFlushedLengthLocked(file dfs.InodeID, block dfs.Block, fetchErr error) (op.Op, error) {
+	open, isOpen := r.n.ns.LookupOpenFile(file)
+	last, _ := r.n.ns.LastBlock(file)
+	switch {
+	case !isOpen, last.ID != block.ID, last.State != protocol.BlockUnderConstruction:
+		return nil, nil // the block has been finished meanwhile, which logs its length
+	case last.GenStamp != block.GenStamp:
+		return nil, dfs.Errorf(dfs.Retriable, "the pipeline of %s keeps changing", block.ID)
+	case fetchErr != nil, block.Length <= last.Length:
+		return nil, fetchErr
+	}
+
+	return &op.UpdateBlocks{
+		Head:   r.newIdempotentOpHeader(0),
+		File:   file,
+		Holder: open.Holder,
+		Action: op.BlockLength,
+		Block:  block,
+	}, nil
 }
 
 // locateGrowingBlock locates a file's last block as for a reader. It returns nil unless the block
@@ -132,13 +146,13 @@ func (r *request) locateGrowingBlock(file *dfs.OpenFile) (*dfs.LocatedBlocks, er
 	ns := r.n.ns
 	r.n.nsMu.RLock()
 	defer r.n.nsMu.RUnlock()
-	f, exists := ns.Inode(file.ID)
+	ino, exists := ns.Inode(file.ID)
 	last, hasBlocks := ns.LastBlock(file.ID)
 	if !exists || !hasBlocks || last.State != protocol.BlockUnderConstruction || last.EC != nil {
 		return nil, nil
 	}
 
-	located := r.locateBlocksLocked(new(locationArena), &f, last.Offset, 1)
+	located := r.locateBlocksLocked(new(locationArena), &ino, last.Offset, 1)
 	if err := r.checkBlockLocationsKnown(file.Path, located); err != nil {
 		return nil, err
 	}
@@ -160,6 +174,7 @@ func (r *request) locateGrowingBlock(file *dfs.OpenFile) (*dfs.LocatedBlocks, er
 func (l *lengthCollector) fetchVisibleLength(ctx context.Context, b *dfs.LocatedBlock) (int64, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	type response struct {
 		length int64
 		err    error
@@ -191,10 +206,13 @@ func (l *lengthCollector) fetchVisibleLength(ctx context.Context, b *dfs.Located
 	return 0, nil // the writer has yet to create the replicas
 }
 
-func (l *lengthCollector) queryDataNode(ctx context.Context, node dfs.DataNodeID, b *dfs.LocatedBlock) (length int64, err error) {
+func (l *lengthCollector) queryDataNode(
+	ctx context.Context, node dfs.DataNodeID, b *dfs.LocatedBlock,
+) (length int64, err error) {
 	entry, _ := l.slots.LoadOrStore(node.UUID, semaphore.NewWeighted(maxLengthQueriesPerNode))
 	slots := entry.(*semaphore.Weighted)
-	if err = slots.Acquire(ctx, 1); err == nil {
+	err = slots.Acquire(ctx, 1)
+	if err == nil {
 		length, err = l.n.cfg.FetchVisibleLength(ctx, node, b)
 		slots.Release(1)
 	}
