@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 )
 
@@ -30,49 +31,44 @@ const maxRiskFiles = 5
 // every block at risk. Blocks with replication 1 count only if their DataNode is down, because
 // their owners accepted that risk.
 func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete bool) {
-	list, byNode := []DataLossRisk{}, map[string]*DataLossRisk{}
-	lost := func(addr string, blocks ...dfs.BlockID) {
+	byNode := map[string]*DataLossRisk{}
+	addRisk := func(addr string, blocks ...dfs.BlockID) {
 		for _, id := range blocks {
 			v.addDataLossRiskLocked(byNode, addr, id)
 		}
 	}
+
 	visited := map[dfs.BlockID]bool{} // parity groups already examined, by parity block ID
 	complete = true
-	seen := func(id dfs.BlockID) bool {
+	examineBlock := func(id dfs.BlockID) bool {
 		v.nsMu.RLock()
 		defer v.nsMu.RUnlock()
-		id = id.Group()
-		b, ok := v.ns.Block(id)
-		key := cmp.Or(b.Group, id)
+		b, ok := v.ns.Block(id.Group())
+		key := cmp.Or(b.Group, id.Group())
 		if !ok || visited[key] {
 			return true
 		}
+
 		visited[key] = true
-		if b.EC != nil {
-			forEachNodeCriticalToBlockGroup(
-				&protocol.BlockHealth{Block: b.Block, Complete: true, EC: b.EC, Replicas: v.blocks.AppendReplicaHealth(nil, id)},
-				lost,
-			)
-		} else if b.Group != 0 {
-			v.forEachNodeCriticalToParityGroupLocked(b.Group, lost)
-		} else if replicas := v.blocks.AppendReplicaHealth(nil, id); isReadableOnlyOnDownNodes(replicas) {
-			lost("", id)
-		} else if at := soleAvailableReplicaAddr(replicas); at != "" {
-			lost(at, id)
-		}
+		v.forEachNodeCriticalToBlockLocked(id.Group(), &b, addRisk)
 		limit--
 		complete = limit > 0
 		return complete
 	}
-	for _, lack := range []blockmanager.BlockFilter{
-		blockmanager.FilterDownRisk, blockmanager.FilterDegraded, blockmanager.FilterHighestPriority, blockmanager.FilterRepairing,
+	for _, filter := range []blockmanager.BlockFilter{
+		blockmanager.FilterDownRisk,
+		blockmanager.FilterDegraded,
+		blockmanager.FilterHighestPriority,
+		blockmanager.FilterRepairing,
 	} {
 		if complete {
-			v.forEachBlockMatchingFilter(lack, 0, seen)
+			v.forEachBlockMatchingFilter(filter, 0, examineBlock)
 		}
 	}
-	for _, r := range byNode {
-		list = append(list, *r)
+
+	list = []DataLossRisk{}
+	for _, risk := range byNode {
+		list = append(list, *risk)
 	}
 	slices.SortFunc(list, func(a, b DataLossRisk) int {
 		if a.Node == "" || b.Node == "" {
@@ -83,30 +79,60 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 	return list, complete
 }
 
+// forEachNodeCriticalToBlockLocked calls visit for each DataNode whose failure would lose the block
+// b with the given ID, or other blocks of its parity group. The address is "" for blocks that
+// depend on down DataNodes.
+func (v *healthView) forEachNodeCriticalToBlockLocked(
+	id dfs.BlockID, b *op.BlockInfo, visit func(nodeAddr string, blocks ...dfs.BlockID),
+) {
+	switch {
+	case b.EC != nil:
+		forEachNodeCriticalToBlockGroup(&protocol.BlockHealth{
+			Block:    b.Block,
+			Complete: true,
+			EC:       b.EC,
+			Replicas: v.blocks.AppendReplicaHealth(nil, id),
+		}, visit)
+	case b.Group != 0:
+		v.forEachNodeCriticalToParityGroupLocked(b.Group, visit)
+	default:
+		replicas := v.blocks.AppendReplicaHealth(nil, id)
+		if isReadableOnlyOnDownNodes(replicas) {
+			visit("", id)
+		} else if addr := soleAvailableReplicaAddr(replicas); addr != "" {
+			visit(addr, id)
+		}
+	}
+}
+
 // forEachNodeCriticalToParityGroupLocked examines a parity group that has already lost a block.
 // It calls visit for each DataNode that has the only replica of another block of the group, because
 // the parity could not restore that one.
-func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, visit func(nodeAddr string, blocks ...dfs.BlockID)) {
-	g, ok := v.ns.LookupParityGroup(parity)
+func (v *healthView) forEachNodeCriticalToParityGroupLocked(
+	parity dfs.BlockID, visit func(nodeAddr string, blocks ...dfs.BlockID),
+) {
+	group, ok := v.ns.LookupParityGroup(parity)
 	if !ok {
 		return
 	}
+
 	var unavailable, down []dfs.BlockID // down lists the blocks that only down DataNodes have
-	alone := map[string][]dfs.BlockID{}
+	soleCopies := map[string][]dfs.BlockID{}
 	blocks := []dfs.BlockID{parity}
-	for _, m := range g.Members {
-		blocks = append(blocks, m.Block.ID)
+	for _, member := range group.Members {
+		blocks = append(blocks, member.Block.ID)
 	}
 	for _, id := range blocks {
 		replicas := v.blocks.AppendReplicaHealth(nil, id)
 		if len(nodesWithReadableReplica(replicas)) == 0 {
 			unavailable = append(unavailable, id)
-		} else if at := soleAvailableReplicaAddr(replicas); at != "" {
-			alone[at] = append(alone[at], id)
+		} else if addr := soleAvailableReplicaAddr(replicas); addr != "" {
+			soleCopies[addr] = append(soleCopies[addr], id)
 		} else if len(nodesWithReadableReplica(dropReplicasOnDownNodes(replicas))) == 0 {
 			down = append(down, id)
 		}
 	}
+
 	switch {
 	case len(unavailable)+len(down) == 0:
 		return
@@ -117,8 +143,8 @@ func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, 
 		visit("", append(down, unavailable...)...)
 		return
 	}
-	for at, more := range alone {
-		visit(at, slices.Concat(more, unavailable, down)...)
+	for addr, ids := range soleCopies {
+		visit(addr, slices.Concat(ids, unavailable, down)...)
 	}
 }
 
@@ -129,7 +155,8 @@ func soleAvailableReplicaAddr(replicas []protocol.ReplicaHealth) string {
 	if len(nodesWithReadableReplica(replicas)) != 1 {
 		return ""
 	}
-	return replicas[slices.IndexFunc(replicas, func(r protocol.ReplicaHealth) bool { return r.Condition.IsReadable() })].Node.TransferAddr()
+	i := slices.IndexFunc(replicas, func(r protocol.ReplicaHealth) bool { return r.Condition.IsReadable() })
+	return replicas[i].Node.TransferAddr()
 }
 
 // addDataLossRiskLocked records that a file's block depends on the DataNode at addr alone.
@@ -138,41 +165,48 @@ func (v *healthView) addDataLossRiskLocked(byNode map[string]*DataLossRisk, addr
 	if !ok || b.Kind != protocol.BlockOfFile {
 		return
 	}
-	r := byNode[addr]
-	if r == nil {
-		r = &DataLossRisk{Node: addr}
-		byNode[addr] = r
+
+	risk := byNode[addr]
+	if risk == nil {
+		risk = &DataLossRisk{Node: addr}
+		byNode[addr] = risk
 	}
-	r.Blocks++
-	r.Bytes += b.Length
-	if len(r.Files) == maxRiskFiles {
+	risk.Blocks++
+	risk.Bytes += b.Length
+
+	if len(risk.Files) == maxRiskFiles {
 		return
 	}
-	if file, ok := v.blockPathLocked(&b); ok && !slices.Contains(r.Files, file) {
-		r.Files = append(r.Files, file)
+	if file, ok := v.blockPathLocked(&b); ok && !slices.Contains(risk.Files, file) {
+		risk.Files = append(risk.Files, file)
 	}
 }
 
 // describeDownRisk says what the DataNodes that are down mean for the blocks, and when their repair
 // starts. It returns "" if no block is affected.
-func describeDownRisk(s *blockmanager.Stats) string {
-	if s.Nodes.Down == 0 {
+func describeDownRisk(stats *blockmanager.Stats) string {
+	if stats.Nodes.Down == 0 {
 		return ""
 	}
+
 	var costs []string
-	for _, c := range []struct {
+	for _, cost := range []struct {
 		n         int64
 		one, many string
 	}{
-		{s.DownRisk.Lost, "1 block is unreadable", "%d blocks are unreadable"},
-		{s.DownRisk.Last, "1 block has one replica left", "%d blocks have one replica left"},
-		{s.DownRisk.Degraded, "1 block has to be reconstructed from parity", "%d blocks have to be reconstructed from parity"},
-		{s.DownRisk.Reduced, "1 block has fewer replicas", "%d blocks have fewer replicas"},
+		{stats.DownRisk.Lost, "1 block is unreadable", "%d blocks are unreadable"},
+		{stats.DownRisk.Last, "1 block has one replica left", "%d blocks have one replica left"},
+		{
+			stats.DownRisk.Degraded,
+			"1 block has to be reconstructed from parity",
+			"%d blocks have to be reconstructed from parity",
+		},
+		{stats.DownRisk.Reduced, "1 block has fewer replicas", "%d blocks have fewer replicas"},
 	} {
-		if c.n == 1 {
-			costs = append(costs, c.one)
-		} else if c.n > 1 {
-			costs = append(costs, fmt.Sprintf(c.many, c.n))
+		if cost.n == 1 {
+			costs = append(costs, cost.one)
+		} else if cost.n > 1 {
+			costs = append(costs, fmt.Sprintf(cost.many, cost.n))
 		}
 	}
 	if len(costs) == 0 {
@@ -180,16 +214,17 @@ func describeDownRisk(s *blockmanager.Stats) string {
 	}
 
 	text := "1 DataNode is down, so "
-	if s.Nodes.Down != 1 {
-		text = fmt.Sprintf("%d DataNodes are down, so ", s.Nodes.Down)
+	if stats.Nodes.Down != 1 {
+		text = fmt.Sprintf("%d DataNodes are down, so ", stats.Nodes.Down)
 	}
 	text += strings.Join(costs, ", and ")
-	if s.DownRisk.CountRepairable() > 0 && s.Nodes.RepairDelay > 0 {
-		text += fmt.Sprintf("; repairs start in %v", s.Nodes.RepairDelay)
+	if stats.DownRisk.CountRepairable() > 0 && stats.Nodes.RepairDelay > 0 {
+		text += fmt.Sprintf("; repairs start in %v", stats.Nodes.RepairDelay)
 	}
 	return text
 }
 
 func isReadableOnlyOnDownNodes(replicas []protocol.ReplicaHealth) bool {
-	return len(nodesWithReadableReplica(dropReplicasOnDownNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0
+	return len(nodesWithReadableReplica(dropReplicasOnDownNodes(replicas))) == 0 &&
+		len(nodesWithReadableReplica(replicas)) > 0
 }

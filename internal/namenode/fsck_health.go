@@ -53,13 +53,15 @@ func (v *healthView) visitTreeHealth(
 ) error {
 	read := v.host.beginLongRead(ctx, checker.User)
 	defer read.end()
+
 	walk := namespace.StartSubtreeListing(root.ID, path)
 	for {
-		var visitErr error
 		v.nsMu.RLock()
 		found, done := walk.ListMoreInodes(v.ns, batchsize.Limit(healthStepInodes))
 		found, walkErr := stopAtUnlistableDirLocked(checker, found)
 		v.nsMu.RUnlock()
+
+		var visitErr error
 		canceled := read.yield(func() { // fn may block on its client
 			for i := 0; i < len(found) && visitErr == nil && fairqueue.Continue(ctx) == nil; i++ {
 				visitErr = v.visitInodeHealth(checker, &found[i], fn)
@@ -72,11 +74,13 @@ func (v *healthView) visitTreeHealth(
 }
 
 // stopAtUnlistableDirLocked cuts a listing after the first directory that the user may not list.
-func stopAtUnlistableDirLocked(checker *permission.Checker, list []namespace.ListedInode) ([]namespace.ListedInode, error) {
+func stopAtUnlistableDirLocked(
+	checker *permission.Checker, list []namespace.ListedInode,
+) ([]namespace.ListedInode, error) {
 	const want = dfs.Read | dfs.Execute
 	for i := range list {
-		if e := &list[i]; e.Inode.IsDir() && !checker.HasAccess(want, &e.Inode) {
-			return list[:i+1], checker.PermissionDeniedError(want, e.Path, &e.Inode)
+		if entry := &list[i]; entry.Inode.IsDir() && !checker.HasAccess(want, &entry.Inode) {
+			return list[:i+1], checker.PermissionDeniedError(want, entry.Path, &entry.Inode)
 		}
 	}
 	return list, nil
@@ -84,8 +88,10 @@ func stopAtUnlistableDirLocked(checker *permission.Checker, list []namespace.Lis
 
 // visitInodeHealth calls fn with the health of one inode, including a file's blocks. It skips an
 // inode that has been deleted meanwhile.
-func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *namespace.ListedInode, fn func(*protocol.FileHealth) error) error {
-	f := &protocol.FileHealth{Path: entry.Path}
+func (v *healthView) visitInodeHealth(
+	checker *permission.Checker, entry *namespace.ListedInode, fn func(*protocol.FileHealth) error,
+) error {
+	health := &protocol.FileHealth{Path: entry.Path}
 	for offset, more := int64(0), true; more; {
 		v.nsMu.RLock()
 		ino, ok := v.ns.Inode(entry.Inode.ID)
@@ -93,93 +99,112 @@ func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *namesp
 			v.nsMu.RUnlock()
 			return nil
 		}
+
 		if offset == 0 {
-			f.FileStatus, f.Open = v.ns.Status(&ino), ino.UnderConstruction
-			f.StoragePolicy = v.ns.EffectiveStoragePolicy(ino.ID)
-			f.Unproven = v.host.listUnprovenBlocksLocked(ino.ID.WithoutSnapshot())
-			if f.Open {
-				f.LastBlock = v.leases.checkOpenBlockLocked(ino.ID.WithoutSnapshot())
+			health.FileStatus, health.Open = v.ns.Status(&ino), ino.UnderConstruction
+			health.StoragePolicy = v.ns.EffectiveStoragePolicy(ino.ID)
+			health.Unproven = v.host.listUnprovenBlocksLocked(ino.ID.WithoutSnapshot())
+			if health.Open {
+				health.LastBlock = v.leases.checkOpenBlockLocked(ino.ID.WithoutSnapshot())
 			}
 		}
+
 		if ino.IsFile() && !checker.HasAccess(dfs.Read, &ino) {
 			v.nsMu.RUnlock()
 			return checker.PermissionDeniedError(dfs.Read, entry.Path, &ino)
 		}
-		offset, more = v.appendBlockHealthLocked(f, &ino, offset)
+		offset, more = v.appendBlockHealthLocked(health, &ino, offset)
 		v.nsMu.RUnlock()
 	}
-	for i := range f.Blocks {
-		v.volumes.fillArrays(f.Blocks[i].Replicas)
+
+	for i := range health.Blocks {
+		v.volumes.fillArrays(health.Blocks[i].Replicas)
 	}
-	return fn(f)
+	return fn(health)
 }
 
 // appendBlockHealthLocked appends the health of one batch of a file's blocks, starting at offset,
 // and returns the offset to continue at.
-func (v *healthView) appendBlockHealthLocked(f *protocol.FileHealth, ino *namespace.Inode, offset int64) (next int64, more bool) {
+func (v *healthView) appendBlockHealthLocked(
+	health *protocol.FileHealth, ino *namespace.Inode, offset int64,
+) (next int64, more bool) {
 	if !ino.IsFile() || ino.Blocks == 0 {
 		return 0, false
 	}
+
 	span := int64(healthStepBlocks) * max(ino.BlockSize, 1)
 	if ino.Length-offset <= span {
 		span = dfs.MaxFileLength - offset
 	}
+
 	last, hasLast := v.ns.LastBlock(ino.ID) // a snapshot has no empty blocks
-	seen := false
+	sawLast := false
 	for _, b := range v.ns.Blocks(nil, ino.ID, offset, span) {
 		if b.Offset < offset {
 			continue // the previous batch already checked this block
 		}
-		seen = seen || b.ID == last.ID
-		f.Blocks = append(f.Blocks, v.blockHealthLocked(&b, ino))
+		sawLast = sawLast || b.ID == last.ID
+		health.Blocks = append(health.Blocks, v.blockHealthLocked(&b, ino))
 	}
-	if ino.Length == 0 && hasLast && !seen {
-		f.Blocks = append(f.Blocks, v.blockHealthLocked(&last, ino))
+	if ino.Length == 0 && hasLast && !sawLast {
+		health.Blocks = append(health.Blocks, v.blockHealthLocked(&last, ino))
 	}
 	return offset + span, offset+span < ino.Length
 }
 
 // blockHealthLocked returns the health of a block of the file ino.
 func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) protocol.BlockHealth {
-	h := protocol.BlockHealth{Block: b.Block, Complete: b.State == protocol.BlockCompleted || b.State == protocol.BlockCommitted,
-		Expected: int(ino.Replication), Replicas: v.blocks.AppendReplicaHealth(nil, b.ID), EC: b.EC, Offset: b.Offset}
+	health := protocol.BlockHealth{
+		Block:    b.Block,
+		Complete: b.State == protocol.BlockCompleted || b.State == protocol.BlockCommitted,
+		Expected: int(ino.Replication),
+		Replicas: v.blocks.AppendReplicaHealth(nil, b.ID),
+		EC:       b.EC,
+		Offset:   b.Offset,
+	}
 	wait := v.blocks.RepairWaitReason(b.ID)
 	if wait == planner.NotWaiting && b.Group != 0 {
 		wait = v.blocks.RepairWaitReason(b.Group)
 	}
-	h.WaitReason = wait.Description()
+	health.WaitReason = wait.Description()
+
 	if b.EC != nil {
-		return v.fillBlockGroupHealth(h)
+		return v.fillBlockGroupHealth(health)
 	}
+
 	if _, ok := v.ns.LookupOpenFile(b.File); ok && b.State == protocol.BlockUnderConstruction {
-		e := v.leases.collectEvidenceLocked(*b)
-		h.MayHaveData = e.IsUnlocated()
-		d := blockrecovery.Decide(e.Evidence)
-		if d.Verdict == blockrecovery.Recover && d.Length < e.Flushed { // the rest of the file is intact
-			h.Length = min(h.Length, d.Length)
-			h.Replicas = v.blocks.ListShortenedReplicas(b.ID, d.Length)
+		evidence := v.leases.collectEvidenceLocked(*b)
+		health.MayHaveData = evidence.IsUnlocated()
+		decision := blockrecovery.Decide(evidence.Evidence)
+		if decision.Verdict == blockrecovery.Recover && decision.Length < evidence.Flushed {
+			// Flushed bytes are lost, but the rest of the file is intact.
+			health.Length = min(health.Length, decision.Length)
+			health.Replicas = v.blocks.ListShortenedReplicas(b.ID, decision.Length)
 		}
 	}
+
 	group := b.Group
 	if b.State == protocol.BlockUnderRecovery {
 		// During a copy-on-truncate, the source block holds the data.
 		if source, ok := v.ns.TruncateSourceBlock(b.File); ok {
-			h.Replicas = v.blocks.AppendReplicaHealth(nil, source.ID)
+			health.Replicas = v.blocks.AppendReplicaHealth(nil, source.ID)
 			group = source.Group
 		}
 	}
+
 	policy, _ := dfs.PolicyByID(v.ns.EffectiveStoragePolicy(ino.ID))
 	switch {
 	case group != 0:
-		v.fillParityGroupHealthLocked(&h, group)
-		v.fillCriticalRack(&h, group)
+		v.fillParityGroupHealthLocked(&health, group)
+		v.fillCriticalRack(&health, group)
 	case policy.ParityGroupSize() > 0:
-		h.Expected = 2
+		health.Expected = 2
 	}
-	if h.Misplaced == "" {
-		h.Misplaced = v.describeRackMisreplication(&h)
+
+	if health.Misplaced == "" {
+		health.Misplaced = v.describeRackMisreplication(&health)
 	}
-	return h
+	return health
 }
 
 // fillCriticalRack records the rack, if any, on which a block's parity group or block group
@@ -198,18 +223,20 @@ func (v *healthView) describeRackMisreplication(h *protocol.BlockHealth) string 
 	if !h.Complete || h.Expected < 2 || racks < 2 {
 		return ""
 	}
-	first, count := "", 0
-	for _, rep := range h.Replicas {
-		if !rep.Condition.IsLive() {
+
+	rack, live := "", 0
+	for _, replica := range h.Replicas {
+		if !replica.Condition.IsLive() {
 			continue
 		}
-		count++
-		if first != "" && rep.Node.Location != first {
+		live++
+		if rack != "" && replica.Node.Location != rack {
 			return ""
 		}
-		first = rep.Node.Location
+		rack = replica.Node.Location
 	}
-	if count < 2 {
+
+	if live < 2 {
 		return ""
 	}
 	return formatTooFewRacksMessage(1, racks)
@@ -217,64 +244,73 @@ func (v *healthView) describeRackMisreplication(h *protocol.BlockHealth) string 
 
 // formatTooFewRacksMessage returns HDFS's message that a block should be on more racks.
 func formatTooFewRacksMessage(missingRacks, totalRacks int) string {
-	return fmt.Sprintf("Block should be additionally replicated on %d more rack(s). Total number of racks in the cluster: %d", missingRacks, totalRacks)
+	return fmt.Sprintf("Block should be additionally replicated on %d more rack(s). "+
+		"Total number of racks in the cluster: %d", missingRacks, totalRacks)
 }
 
 // fillParityGroupHealthLocked sets a block's Group and Expected. It marks the block as misplaced if
 // one DataNode has the only replicas of two blocks of a group that still relies on its parity.
 func (v *healthView) fillParityGroupHealthLocked(block *protocol.BlockHealth, parity dfs.BlockID) {
 	block.Expected = 1
-	g, ok := v.ns.LookupParityGroup(parity)
+	group, ok := v.ns.LookupParityGroup(parity)
 	if !ok {
 		return
 	}
-	h := &protocol.GroupHealth{Parity: g.Parity, Data: g.Data, Members: len(g.Members), Replicas: v.blocks.AppendReplicaHealth(nil, parity)}
+
+	health := &protocol.GroupHealth{
+		Parity:   group.Parity,
+		Data:     group.Data,
+		Members:  len(group.Members),
+		Replicas: v.blocks.AppendReplicaHealth(nil, parity),
+	}
 	soleCopy := map[string]dfs.BlockID{} // by DataNode: a block whose only replica is there
-	add := func(b dfs.Block, reps []protocol.ReplicaHealth) {
-		nodes := nodesWithReadableReplica(reps)
-		if len(nodes) > 0 && len(nodesWithReadableReplica(dropReplicasOnDownNodes(reps))) == 0 {
-			h.DownOnly++
+	countBlock := func(b dfs.Block, replicas []protocol.ReplicaHealth) {
+		nodes := nodesWithReadableReplica(replicas)
+		if len(nodes) > 0 && len(nodesWithReadableReplica(dropReplicasOnDownNodes(replicas))) == 0 {
+			health.DownOnly++
 		}
 		switch len(nodes) {
 		case 0:
-			h.Missing++
+			health.Missing++
 		case 1:
-			if other, ok := soleCopy[nodes[0]]; ok && h.Shared == "" {
-				h.Shared = other.String() + " and " + b.ID.String()
+			if other, ok := soleCopy[nodes[0]]; ok && health.Shared == "" {
+				health.Shared = other.String() + " and " + b.ID.String()
 			}
 			soleCopy[nodes[0]] = b.ID
 		}
 	}
-	add(g.Parity, h.Replicas)
-	for _, m := range g.Members {
-		if m.Departed {
-			h.DeletedBlocks++
-			h.DeletedBytes += m.Block.Length
+
+	countBlock(group.Parity, health.Replicas)
+	for _, member := range group.Members {
+		if member.Departed {
+			health.DeletedBlocks++
+			health.DeletedBytes += member.Block.Length
 		} else {
-			h.FileBytes += m.Block.Length
+			health.FileBytes += member.Block.Length
 		}
-		if m.Block.ID == block.ID {
-			add(m.Block, block.Replicas)
+		if member.Block.ID == block.ID {
+			countBlock(member.Block, block.Replicas)
 		} else {
-			add(m.Block, v.blocks.AppendReplicaHealth(nil, m.Block.ID))
+			countBlock(member.Block, v.blocks.AppendReplicaHealth(nil, member.Block.ID))
 		}
 	}
-	block.Group = h
+
+	block.Group = health
 	switch {
-	case h.Missing > 1 && block.ReadableReplicas() > 0:
+	case health.Missing > 1 && block.ReadableReplicas() > 0:
 		block.Expected = 2 // see planner.Stripe.Unprotected
-	case h.Missing <= 1 && h.Shared != "":
-		block.Misplaced = h.Shared + " of one parity group are on one DataNode"
+	case health.Missing <= 1 && health.Shared != "":
+		block.Misplaced = health.Shared + " of one parity group are on one DataNode"
 	}
 }
 
 // dropReplicasOnDownNodes returns the replicas whose DataNodes are not down.
-func dropReplicasOnDownNodes(reps []protocol.ReplicaHealth) []protocol.ReplicaHealth {
-	return slices.DeleteFunc(slices.Clone(reps), func(r protocol.ReplicaHealth) bool { return r.NodeDown })
+func dropReplicasOnDownNodes(replicas []protocol.ReplicaHealth) []protocol.ReplicaHealth {
+	return slices.DeleteFunc(slices.Clone(replicas), func(r protocol.ReplicaHealth) bool { return r.NodeDown })
 }
 
-func nodesWithReadableReplica(reps []protocol.ReplicaHealth) (uuids []string) {
-	for _, r := range reps {
+func nodesWithReadableReplica(replicas []protocol.ReplicaHealth) (uuids []string) {
+	for _, r := range replicas {
 		if r.Condition.IsReadable() && !slices.Contains(uuids, r.Node.UUID) {
 			uuids = append(uuids, r.Node.UUID)
 		}
@@ -282,8 +318,8 @@ func nodesWithReadableReplica(reps []protocol.ReplicaHealth) (uuids []string) {
 	return uuids
 }
 
-// locateFileLocked reports whether a path leads to block b. For a deleted file it sets b.File to the
-// inode in the newest snapshot with that file.
+// locateFileLocked reports whether a path leads to block b. For a deleted file it sets b.File to
+// the inode in the newest snapshot with that file.
 func (v *healthView) locateFileLocked(b *op.BlockInfo) bool {
 	if v.ns.IsWithin(b.File, dfs.RootInodeID) {
 		return true
@@ -308,7 +344,9 @@ func (v *healthView) blockPathLocked(b *op.BlockInfo) (path string, ok bool) {
 
 // forEachBlockMatchingFilter calls fn on each matching block after the given ID, in ID order, until
 // fn returns false.
-func (v *healthView) forEachBlockMatchingFilter(filter blockmanager.BlockFilter, after dfs.BlockID, fn func(id dfs.BlockID) bool) {
+func (v *healthView) forEachBlockMatchingFilter(
+	filter blockmanager.BlockFilter, after dfs.BlockID, fn func(id dfs.BlockID) bool,
+) {
 	for {
 		ids, next := v.blocks.ListBlocksByHealth(filter, after, 100)
 		for _, id := range ids {
@@ -388,14 +426,15 @@ func (v *healthView) fillBlockGroupHealth(h protocol.BlockHealth) protocol.Block
 // fewer racks than it could, and "" otherwise.
 func (v *healthView) describeBlockGroupMisreplication(h *protocol.BlockHealth) string {
 	racks, indices := map[string]bool{}, map[int]bool{}
-	for _, r := range h.Replicas {
-		if r.Condition.IsLive() {
-			racks[r.Node.Location], indices[r.Index] = true, true
+	for _, replica := range h.Replicas {
+		if replica.Condition.IsLive() {
+			racks[replica.Node.Location], indices[replica.Index] = true, true
 		}
 	}
-	all := v.blocks.RackCount()
-	if more := min(all, len(indices)) - len(racks); h.Complete && more > 0 {
-		return formatTooFewRacksMessage(more, all)
+
+	totalRacks := v.blocks.RackCount()
+	if missing := min(totalRacks, len(indices)) - len(racks); h.Complete && missing > 0 {
+		return formatTooFewRacksMessage(missing, totalRacks)
 	}
 	return ""
 }
@@ -408,8 +447,8 @@ func forEachNodeCriticalToBlockGroup(h *protocol.BlockHealth, visit func(nodeAdd
 	case h.ReadableInternalBlocks(true) < h.EC.RequiredBlocks(h.Length):
 		visit("", h.ID)
 	default:
-		for _, at := range h.CriticalNodes() {
-			visit(at, h.ID)
+		for _, addr := range h.CriticalNodes() {
+			visit(addr, h.ID)
 		}
 	}
 }

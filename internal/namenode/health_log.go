@@ -68,22 +68,25 @@ type diskState struct {
 
 // logHealthChanges logs what has changed since the last call. The caller must hold no lock.
 func (n *NameNode) logHealthChanges() {
-	h, now := &n.healthLog, n.now()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if now.Sub(h.checkedAt) < healthLogInterval {
+	logged, now := &n.healthLog, n.now()
+	logged.mu.Lock()
+	defer logged.mu.Unlock()
+	if now.Sub(logged.checkedAt) < healthLogInterval {
 		return
 	}
-	h.checkedAt = now
+	logged.checkedAt = now
+
 	n.nsMu.logLongestHold(n.log)
 	n.logDataNodeChanges(now)
+
 	counts := n.blocks.RepairCounts()
 	if n.CheckActive() != nil || n.safeMode.IsStartupSafeMode() || n.safeMode.DelaysRepairs() {
 		// The replicas are not all known, and the repairs are another NameNode's, if any.
-		h.repair.Store(nil)
-		h.missing, h.progress = 0, counts
+		logged.repair.Store(nil)
+		logged.missing, logged.progress = 0, counts
 		return
 	}
+
 	// Safe mode may end before the last block is reported, and with a single block before the first.
 	if !n.restarted || now.Sub(n.started) >= reportGracePeriod {
 		n.logMissingBlocks(now, counts.Missing)
@@ -92,16 +95,20 @@ func (n *NameNode) logHealthChanges() {
 }
 
 func (n *NameNode) logDataNodeChanges(now time.Time) {
-	h, log := &n.healthLog, &countingLog{log: n.log}
-	if h.nodes == nil {
-		h.nodes = map[string]loggedNode{}
+	logged, log := &n.healthLog, &countingLog{log: n.log}
+	if logged.nodes == nil {
+		logged.nodes = map[string]loggedNode{}
 	}
+
 	states := n.blocks.NodeStates(now)
 	for _, state := range states {
 		uuid := state.Info.UUID
-		was, ok := h.nodes[uuid]
+		was, ok := logged.nodes[uuid]
 		if !ok { // Register has logged it
-			was.NodeState = blockmanager.NodeState{Info: &dfs.DataNodeInfo{DataNodeID: state.Info.DataNodeID}, Volumes: state.Volumes}
+			was.NodeState = blockmanager.NodeState{
+				Info:    &dfs.DataNodeInfo{DataNodeID: state.Info.DataNodeID},
+				Volumes: state.Volumes,
+			}
 		}
 		if log.lines < maxNodeLines {
 			is := loggedNode{state, n.volumeReports.lookupReport(uuid).listUnhealthyDisks()}
@@ -111,19 +118,21 @@ func (n *NameNode) logDataNodeChanges(now time.Time) {
 			logVolumeChanges(log, &was, &is)
 			was = is
 		}
-		h.nodes[uuid] = was
+		logged.nodes[uuid] = was
 	}
-	if len(states) == len(h.nodes) {
+
+	// Every current DataNode is in logged.nodes by now, so any further entry is of a removed one.
+	if len(states) == len(logged.nodes) {
 		return
 	}
-	removed := maps.Clone(h.nodes)
+	removed := maps.Clone(logged.nodes)
 	for _, state := range states {
 		delete(removed, state.Info.UUID)
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(removed)) {
 		if log.lines < maxNodeLines {
 			log.write(slog.LevelInfo, "DataNode was removed", removed[uuid].Info)
-			delete(h.nodes, uuid)
+			delete(logged.nodes, uuid)
 			n.volumeReports.forgetDataNode(uuid)
 		}
 	}
@@ -145,11 +154,13 @@ func logLivenessChange(log *countingLog, was, is *loggedNode) {
 	if was.Dead == is.Dead && was.Down == is.Down && was.Stale == is.Stale {
 		return
 	}
+
 	level := slog.LevelWarn
 	mayBeRestarting := is.ShutDown && !is.Stale
 	if isExpectedToStop(is.Info) || mayBeRestarting {
 		level = slog.LevelInfo
 	}
+
 	lastHeartbeat := time.UnixMilli(is.Info.LastUpdate)
 	switch {
 	case is.Dead:
@@ -167,12 +178,15 @@ func logSuspicionChanges(log *countingLog, was, is *loggedNode) {
 	if is.Dead || is.Down {
 		return
 	}
+
 	switch link := is.BrokenLink; {
 	case link != nil && was.BrokenLink == nil:
-		log.write(slog.LevelWarn, "DataNode cannot exchange data with other DataNodes", is.Info, "from", link[0], "to", link[1])
+		log.write(slog.LevelWarn, "DataNode cannot exchange data with other DataNodes", is.Info,
+			"from", link[0], "to", link[1])
 	case link == nil && was.BrokenLink != nil:
 		log.write(slog.LevelInfo, "DataNode can exchange data again", is.Info)
 	}
+
 	before, after := listStalledDirs(&was.NodeState), listStalledDirs(&is.NodeState)
 	for _, dir := range after {
 		if !slices.Contains(before, dir) {
@@ -218,13 +232,14 @@ func (r volumeReport) listUnhealthyDisks() (disks map[string]diskState) {
 			disks[netlimit.TruncateForLog(dir)] = state
 		}
 	}
+
 	for _, dir := range r.failed {
 		add(dir, diskState{state: "failed"})
 	}
-	for _, a := range r.arrays {
-		for _, m := range a.Members {
-			if m.State != "active" {
-				add(m.Dir, diskState{a.ID, m.State})
+	for _, array := range r.arrays {
+		for _, member := range array.Members {
+			if member.State != "active" {
+				add(member.Dir, diskState{array.ID, member.State})
 			}
 		}
 	}
@@ -234,26 +249,31 @@ func (r volumeReport) listUnhealthyDisks() (disks map[string]diskState) {
 func logVolumeChanges(log *countingLog, was, is *loggedNode) {
 	if maps.Equal(was.disks, is.disks) {
 		if was.Volumes != is.Volumes && !was.Dead && !is.Dead {
-			log.write(slog.LevelInfo, "DataNode's volumes in service changed", is.Info, "from", was.Volumes, "to", is.Volumes)
+			log.write(slog.LevelInfo, "DataNode's volumes in service changed", is.Info,
+				"from", was.Volumes, "to", is.Volumes)
 		}
 		return
 	}
+
 	for _, dir := range slices.Sorted(maps.Keys(was.disks)) {
 		switch _, unhealthy := is.disks[dir]; {
 		case unhealthy:
 		case was.disks[dir].array == "":
 			log.write(slog.LevelInfo, "volume is back in service, or was removed", is.Info, "dir", dir)
 		default:
-			log.write(slog.LevelInfo, "RAID-5 disk is back in service, or was replaced", is.Info, "dir", dir, "volume", was.disks[dir].array)
+			log.write(slog.LevelInfo, "RAID-5 disk is back in service, or was replaced", is.Info,
+				"dir", dir, "volume", was.disks[dir].array)
 		}
 	}
+
 	for _, dir := range slices.Sorted(maps.Keys(is.disks)) {
 		switch disk := is.disks[dir]; {
 		case disk == was.disks[dir]:
 		case disk.array == "":
 			log.write(slog.LevelWarn, "volume has failed", is.Info, "dir", dir)
 		default:
-			log.write(slog.LevelWarn, "RAID-5 disk is out of service", is.Info, "dir", dir, "volume", disk.array, "state", disk.state)
+			log.write(slog.LevelWarn, "RAID-5 disk is out of service", is.Info,
+				"dir", dir, "volume", disk.array, "state", disk.state)
 		}
 	}
 }
@@ -261,17 +281,20 @@ func logVolumeChanges(log *countingLog, was, is *loggedNode) {
 // logMissingBlocks logs a change in the number of missing blocks. If it has grown, it also logs the
 // first few of them.
 func (n *NameNode) logMissingBlocks(now time.Time, missing int64) {
-	h := &n.healthLog
-	was := h.missing
-	if missing == was || now.Sub(h.missingAt) < blockLogInterval {
+	logged := &n.healthLog
+	was := logged.missing
+	if missing == was || now.Sub(logged.missingAt) < blockLogInterval {
 		return
 	}
-	h.missing, h.missingAt = missing, now
+
+	logged.missing, logged.missingAt = missing, now
 	if missing == 0 {
 		n.log.Info("no block is missing any more", "before", was)
 		return
 	}
-	n.log.Warn("blocks are missing; fs fsck / -list-corruptfileblocks lists their files", "missing", missing, "before", was)
+
+	n.log.Warn("blocks are missing; fs fsck / -list-corruptfileblocks lists their files",
+		"missing", missing, "before", was)
 	if missing > was {
 		for _, b := range n.health.MissingBlocks(int(min(missing, maxLoggedBlocks))) {
 			n.log.Warn("block is missing", "block", b.Name, "path", b.Path)
@@ -280,29 +303,32 @@ func (n *NameNode) logMissingBlocks(now time.Time, missing int64) {
 }
 
 // logRepairProgress logs the start, the progress and the end of a repair.
-func (n *NameNode) logRepairProgress(now time.Time, c blockmanager.RepairCounts) {
-	h := &n.healthLog
-	start, due := h.repair.Load(), now.Sub(h.repairAt) >= blockLogInterval
-	attrs := []any{"remaining", c.LowRedundancy}
-	if reason := c.Blocked.Description(); reason != "" {
+func (n *NameNode) logRepairProgress(now time.Time, counts blockmanager.RepairCounts) {
+	logged := &n.healthLog
+	start, due := logged.repair.Load(), now.Sub(logged.repairAt) >= blockLogInterval
+	attrs := []any{"remaining", counts.LowRedundancy}
+	if reason := counts.Blocked.Description(); reason != "" {
 		attrs = append(attrs, "blocked", reason)
 	}
+
 	switch {
-	case start == nil && c.LowRedundancy == 0:
-		h.progress = c // copies that prepare a parity group are no repair
+	case start == nil && counts.LowRedundancy == 0:
+		logged.progress = counts // copies that prepare a parity group are no repair
 	case !due:
 	case start == nil:
-		start = &repairStart{now, h.progress.Done}
-		h.repair.Store(start)
-		h.progress, h.repairAt = c, now
+		start = &repairStart{now, logged.progress.Done}
+		logged.repair.Store(start)
+		logged.progress, logged.repairAt = counts, now
 		n.log.Info("repair started", attrs...)
-	case c.LowRedundancy > 0 && c != h.progress:
-		h.progress, h.repairAt = c, now
-		n.log.Info("repair continues", append(attrs, "done", c.Done-start.done)...)
+	case counts.LowRedundancy > 0 && counts != logged.progress:
+		logged.progress, logged.repairAt = counts, now
+		n.log.Info("repair continues", append(attrs, "done", counts.Done-start.done)...)
 	}
-	if start != nil && c.LowRedundancy == 0 {
-		h.repair.Store(nil)
-		h.progress = c
-		n.log.Info("repair finished", "done", c.Done-start.done, "missing", c.Missing, "took", now.Sub(start.at).Round(time.Second))
+
+	if start != nil && counts.LowRedundancy == 0 {
+		logged.repair.Store(nil)
+		logged.progress = counts
+		n.log.Info("repair finished", "done", counts.Done-start.done, "missing", counts.Missing,
+			"took", now.Sub(start.at).Round(time.Second))
 	}
 }

@@ -29,7 +29,9 @@ func (n *NameNode) Problems(peers []control.Member) health.Problems {
 }
 
 // listProblems returns the problems, with each consequence ahead of its causes.
-func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.NodeState, peers []control.Member) health.Problems {
+func (n *NameNode) listProblems(
+	stats *blockmanager.Stats, nodes []blockmanager.NodeState, peers []control.Member,
+) health.Problems {
 	var list health.Problems
 	if err := n.CheckServing(); err != nil {
 		list.Add(health.NameNodeFailed, health.Critical, "the NameNode has stopped serving: "+err.Error(),
@@ -40,6 +42,7 @@ func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.Node
 			fmt.Sprintf("edits are waiting, but none has been committed for %v", stall.Round(time.Second)),
 			"Check the disks of the name directories, and the network between the NameNodes.")
 	}
+
 	if len(peers) > 0 {
 		group := control.RaftGroupProblems(peers)
 		slices.Reverse(group)
@@ -52,17 +55,19 @@ func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.Node
 		}
 		list.Add(health.NameNodeSafeMode, health.Warning, summary, reason)
 	}
-	if s.Nodes.Live > 0 {
+
+	if stats.Nodes.Live > 0 {
 		n.addPlacementProblem(&list)
 	}
-	mayReturn := n.mayReplicasReturn(s, nodes)
-	addBlockProblems(&list, s, n.blocks.RepairCounts(), mayReturn)
+	mayReturn := n.mayReplicasReturn(stats, nodes)
+	addBlockProblems(&list, stats, n.blocks.RepairCounts(), mayReturn)
 	n.addOpenFileProblems(&list)
-	list = append(list, n.listWarnings(s, nodes)...)
-	addDataNodeProblems(&list, s, nodes)
-	addLeavingProblems(&list, s, nodes)
+	list = append(list, n.listWarnings(stats, nodes)...)
+	addDataNodeProblems(&list, stats, nodes)
+	addLeavingProblems(&list, stats, nodes)
 	n.addUnregisteredHostsProblem(&list)
-	n.addSpaceProblems(&list, s, mayReturn)
+	n.addSpaceProblems(&list, stats, mayReturn)
+
 	if err := n.journal.Stats().CheckpointErr; err != "" {
 		list.Add(health.NameNodeCheckpointFailed, health.Critical, "the last checkpoint failed: "+err,
 			"Until one succeeds, the edit log grows, and startup takes longer. Fix the cause. "+writeCheckpoint)
@@ -76,17 +81,21 @@ const writeCheckpoint = "Then wait for the next checkpoint, or run fs dfsadmin -
 
 // mayReplicasReturn reports whether a DataNode or a volume may only be late. No remedy may then
 // suggest giving up data. A NameNode that has restarted does not know which DataNodes it lacks, so
-// it allows them as much time as one that it knows has before it is dead.
-func (n *NameNode) mayReplicasReturn(s *blockmanager.Stats, nodes []blockmanager.NodeState) bool {
-	if n.safeMode.IsStartupSafeMode() || s.Nodes.ReportsPending > 0 || (n.restarted && n.now().Sub(n.started) < n.blocks.HeartbeatExpiry()) {
+// it waits for them as long as a known DataNode may go without a heartbeat before it is dead.
+func (n *NameNode) mayReplicasReturn(stats *blockmanager.Stats, nodes []blockmanager.NodeState) bool {
+	hasJustRestarted := n.restarted && n.now().Sub(n.started) < n.blocks.HeartbeatExpiry()
+	if n.safeMode.IsStartupSafeMode() || stats.Nodes.ReportsPending > 0 || hasJustRestarted {
 		return true
 	}
-	return len(n.listAwaitedHosts()) > 0 || slices.ContainsFunc(nodes, func(node blockmanager.NodeState) bool {
+
+	mayBeLate := func(node blockmanager.NodeState) bool {
 		if node.Dead {
 			return node.Info.Admin != dfs.AdminDecommissioned
 		}
-		return node.Down || node.AbsentReplicas > 0 || node.Info.FailedVolumes > 0 || len(listStalledDirs(&node)) > 0
-	})
+		hasMissingVolume := node.AbsentReplicas > 0 || node.Info.FailedVolumes > 0
+		return node.Down || hasMissingVolume || len(listStalledDirs(&node)) > 0
+	}
+	return len(n.listAwaitedHosts()) > 0 || slices.ContainsFunc(nodes, mayBeLate)
 }
 
 // CheckServing returns an error if this NameNode has stopped serving until it is restarted: its
@@ -107,26 +116,31 @@ func (n *NameNode) Warnings() []string {
 	return list
 }
 
-func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.NodeState) (list health.Problems) {
+func (n *NameNode) listWarnings(
+	stats *blockmanager.Stats, nodes []blockmanager.NodeState,
+) (list health.Problems) {
 	addEach := func(code health.Code, summaries []string, remedy string) {
 		for _, summary := range slices.Sorted(slices.Values(summaries)) {
 			list.Add(code, health.Critical, summary, remedy)
 		}
 	}
+
 	if !n.fence.IsDivergenceAbandoned() {
 		addEach(health.NameNodeDiverged, n.fence.DivergenceWarnings(), safemode.ForceExitAdvice)
 	}
 	addEach(health.NameNodeDiverged, n.DescribeDivergedPeers(),
-		"Stop the NameNode that has the wrong history, run namenode bootstrapStandby --force on its host, and start it. "+
-			"Its old namespace is moved aside.")
+		"Stop the NameNode that has the wrong history, run namenode bootstrapStandby --force on its host, "+
+			"and start it. Its old namespace is moved aside.")
 	addEach(health.DataNodeDuplicate, n.dataNodeProcesses.duplicateUUIDWarnings(n.now()),
 		"Either DataNode, even the registered one, may run on a copy of the other's directories. "+
 			"Stop the copy, restart it with new, empty ones, and start the original if it has exited. "+
 			"Keep the old directories until fs fsck / is clean: they may hold the only replicas of some files. "+
 			"Without further refusals, this problem ends within 10 minutes.")
-	for _, d := range n.journal.Stats().Dirs {
-		if !d.Alive {
-			list.Add(health.NameNodeDirectoryFailed, health.Critical, "name directory "+d.Dir+" has failed: "+d.Err,
+
+	for _, dir := range n.journal.Stats().Dirs {
+		if !dir.Alive {
+			list.Add(health.NameNodeDirectoryFailed, health.Critical,
+				"name directory "+dir.Dir+" has failed: "+dir.Err,
 				"Repair or replace the disk, and create the directory if it is missing. "+writeCheckpoint)
 		}
 	}
@@ -135,20 +149,23 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 			fmt.Sprintf("the audit log's target %s; %d lines have been dropped", trouble, lost),
 			"Check the disk or the reader of the audit log. Logging resumes automatically.")
 	}
-	if risk := describeDownRisk(s); risk != "" {
+
+	if risk := describeDownRisk(stats); risk != "" {
 		severity := health.Warning
-		if s.DownRisk.Lost > 0 {
+		if stats.DownRisk.Lost > 0 {
 			severity = health.Critical
 		}
 		list.Add(health.BlocksAtRisk, severity, risk,
-			"Start or reconnect the DataNodes that are down. To see the effect on each file, run fs fsck / -protection.")
+			"Start or reconnect the DataNodes that are down. "+
+				"To see the effect on each file, run fs fsck / -protection.")
 	}
+
 	for _, node := range nodes {
 		report := n.volumeReports.lookupReport(node.Info.UUID)
 		if !node.Dead || !isExpectedToStop(node.Info) { // a changed path may have stopped it
 			list.AddChangedPaths(node.Info.TransferAddr(), report.changedPaths)
 		}
-		if s.Blocks.Missing > 0 && len(report.failed)+len(report.changedPaths) == 0 {
+		if stats.Blocks.Missing > 0 && len(report.failed)+len(report.changedPaths) == 0 {
 			list.AddAbsentVolumes(node.Info.TransferAddr(), node.AbsentReplicas)
 		}
 		if !node.Dead {
@@ -156,8 +173,10 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 		}
 		addObservedProblems(&list, &node)
 	}
+
 	if failing := n.blocks.RepairCounts().Failing; failing.Blocks > 0 {
-		last := "; the latest attempt involved " + strings.Join(slices.Compact([]string{failing.Source, failing.Target}), " and ")
+		involved := slices.Compact([]string{failing.Source, failing.Target})
+		last := "; the latest attempt involved " + strings.Join(involved, " and ")
 		list.AddCount(health.DataNodeRepairsFail, health.Warning, failing.Blocks,
 			"block's repair keeps failing"+last, "blocks' repairs keep failing"+last,
 			"Other DataNodes are used where possible. The logs of these DataNodes give the cause; fix it. "+
@@ -181,7 +200,8 @@ func addObservedProblems(list *health.Problems, node *blockmanager.NodeState) {
 	addr := node.Info.TransferAddr()
 	if link := node.BrokenLink; link != nil {
 		list.Add(health.DataNodeUnreachable, health.Warning,
-			fmt.Sprintf("DataNode %s can't exchange data with other DataNodes: %s can't connect to %s", addr, link[0], link[1]),
+			fmt.Sprintf("DataNode %s can't exchange data with other DataNodes: %s can't connect to %s",
+				addr, link[0], link[1]),
 			"Check the firewalls and routes: every DataNode must reach the data transfer port of every other. "+
 				"Until then, writes and repairs avoid this one.")
 	}
@@ -196,15 +216,18 @@ const minPurgeableBytes = 1 << 20
 func addVolumeProblems(list *health.Problems, node *dfs.DataNodeInfo, report volumeReport) {
 	if report.purgeable >= minPurgeableBytes {
 		list.Add(health.DataNodeQuarantine, health.Warning,
-			fmt.Sprintf("DataNode %s keeps %d MiB of quarantined files that no file needs", node.TransferAddr(), report.purgeable>>20),
+			fmt.Sprintf("DataNode %s keeps %d MiB of quarantined files that no file needs",
+				node.TransferAddr(), report.purgeable>>20),
 			"To free the space, run fs dfsadmin -purgeQuarantine.")
 	}
 	for _, dir := range report.overdueScrubs {
 		list.Add(health.DataNodeScrubOverdue, health.Warning,
-			"the scrub of volume "+dir+" of DataNode "+node.TransferAddr()+" is overdue: a pass takes longer than its period",
+			"the scrub of volume "+dir+" of DataNode "+node.TransferAddr()+
+				" is overdue: a pass takes longer than its period",
 			"Unset dfs.block.scanner.volume.bytes.per.second, and restart the DataNode. If it is not set, "+
 				"the disk is too slow or too busy: check it, or raise dfs.datanode.scan.period.hours.")
 	}
+
 	for i := range report.arrays {
 		list.AddRAIDVolume(node.TransferAddr(), &report.arrays[i])
 	}
@@ -214,8 +237,13 @@ func addVolumeProblems(list *health.Problems, node *dfs.DataNodeInfo, report vol
 	}
 }
 
-func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs blockmanager.RepairCounts, mayReturn bool) {
-	b, parity, groups := &s.Blocks, &s.Parity, &s.Stripes
+func addBlockProblems(
+	list *health.Problems, stats *blockmanager.Stats, repairs blockmanager.RepairCounts, mayReturn bool,
+) {
+	blocks := &stats.Blocks
+	parity := &stats.Parity
+	groups := &stats.Stripes
+
 	restore := "Start every DataNode that is not running, and check that all their disks are mounted. " +
 		"To list the files, run fs fsck / -list-corruptfileblocks."
 	if !mayReturn {
@@ -224,9 +252,10 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 		restore += " Outdated replicas may still hold a file's earlier bytes: " +
 			"search the DataNodes' directories for the block's name, and save those files."
 		restore += " To save a corrupt file with its errors, use fs -get -ignoreCrc."
-		restore += " Only if no DataNode or disk can come back, restore the files from a backup, or run fs fsck / -delete."
+		restore += " Only if no DataNode or disk can come back, " +
+			"restore the files from a backup, or run fs fsck / -delete."
 	}
-	list.AddCount(health.BlocksMissing, health.Critical, b.Missing,
+	list.AddCount(health.BlocksMissing, health.Critical, blocks.Missing,
 		"block is missing: no DataNode has a healthy replica",
 		"blocks are missing: no DataNode has a healthy replica",
 		restore)
@@ -234,9 +263,9 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 	repair := "The NameNode repairs them automatically."
 	var replicaAdvice, groupAdvice string
 	switch {
-	case s.Waiting[planner.WaitSuspended] > 0:
+	case stats.Waiting[planner.WaitSuspended] > 0:
 		repair = "Nothing is copied, because " + planner.WaitSuspended.Description() + "."
-	case s.Waiting[planner.WaitNoTarget] > 0:
+	case stats.Waiting[planner.WaitNoTarget] > 0:
 		repair = "Start or add DataNodes, or free some space: " + planner.WaitNoTarget.Description() + "."
 		if !mayReturn {
 			replicaAdvice = " If files ask for more replicas than the cluster has DataNodes, " +
@@ -250,29 +279,30 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 	addLow := func(n int64, singular, plural, advice string) {
 		list.AddCount(health.BlocksLowRedundancy, health.Warning, n, singular, plural, repair+advice)
 	}
-	last := b.ByPriority[planner.PriorityHighest] - groups.Highest
+	lastReplica := blocks.ByPriority[planner.PriorityHighest] - groups.Highest
 	addLow(parity.Degraded, "block has no replica, and is being reconstructed from its parity group",
 		"blocks have no replica, and are being reconstructed from their parity groups", "")
 	addLow(groups.Highest, "block group can't lose another internal block",
 		"block groups can't lose another internal block", groupAdvice)
 	addLow(groups.Low-groups.Highest, "block group is missing an internal block, or is on too few racks",
 		"block groups are missing an internal block, or are on too few racks", groupAdvice)
-	addLow(last-parity.Degraded, "block has one replica left", "blocks have one replica left",
+	addLow(lastReplica-parity.Degraded, "block has one replica left", "blocks have one replica left",
 		replicaAdvice)
-	addLow(repairs.LowRedundancy-groups.Low-max(last, parity.Degraded),
+	addLow(repairs.LowRedundancy-groups.Low-max(lastReplica, parity.Degraded),
 		"block is under-replicated or on too few racks",
 		"blocks are under-replicated or on too few racks", replicaAdvice)
 
-	list.AddCount(health.BlocksCorrupt, health.Warning, b.Corrupt,
+	list.AddCount(health.BlocksCorrupt, health.Warning, blocks.Corrupt,
 		"block has a corrupt replica", "blocks have a corrupt replica",
-		"The NameNode replaces a corrupt replica with a copy of a healthy one. If it has none, start the DataNodes that are down.")
+		"The NameNode replaces a corrupt replica with a copy of a healthy one. "+
+			"If it has none, start the DataNodes that are down.")
 	if parity.Waiting > 0 {
 		list.Add(health.BlocksUngrouped, health.Warning, parity.WaitReason,
 			"Start or add DataNodes: each block of a parity group needs its own.")
 	}
 }
 
-func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []blockmanager.NodeState) {
+func addDataNodeProblems(list *health.Problems, stats *blockmanager.Stats, nodes []blockmanager.NodeState) {
 	var dead, down []string
 	for _, node := range nodes {
 		switch {
@@ -284,20 +314,23 @@ func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []b
 			down = append(down, node.Info.TransferAddr())
 		}
 	}
-	if s.Nodes.Live == 0 {
+
+	if stats.Nodes.Live == 0 {
 		list.Add(health.DataNodeNone, health.Critical, "no DataNode is live, so no data can be read or written",
 			"Start the DataNodes. If they are running, their logs say why they cannot register.")
 	}
+
 	names := ": " + joinFirstNames(dead)
 	list.AddCount(health.DataNodeDead, health.Warning, int64(len(dead)),
 		"DataNode is dead"+names, "DataNodes are dead"+names,
 		"Check the host, and restart the DataNode. If it is lost, add it to the file in "+
 			"dfs.hosts.exclude and run fs dfsadmin -refreshNodes.")
+
 	names = ": " + joinFirstNames(down)
 	list.AddCount(health.DataNodeDown, health.Warning, int64(len(down)),
 		"DataNode is down"+names, "DataNodes are down"+names,
 		fmt.Sprintf("Check the host and the network, and start the DataNode. Otherwise, it counts as dead in %v, "+
-			"and its blocks are repaired if other DataNodes can take them.", s.Nodes.RepairDelay))
+			"and its blocks are repaired if other DataNodes can take them.", stats.Nodes.RepairDelay))
 }
 
 // maxNamedNodes is the number of DataNodes that a summary names.
