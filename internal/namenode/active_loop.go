@@ -24,9 +24,10 @@ func (n *NameNode) startActive(ctx context.Context) error {
 		return err
 	}
 
-	s := &activePeriod{done: make(chan struct{})}
-	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	n.active.period.Store(s)
+	period := &activePeriod{done: make(chan struct{})}
+	period.ctx, period.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	n.active.period.Store(period)
+
 	err := n.initRootOwner(ctx)
 	if err == nil {
 		err = n.fence.BeginFirstEpoch(ctx, n.journal.Epoch())
@@ -35,22 +36,25 @@ func (n *NameNode) startActive(ctx context.Context) error {
 		err = n.logRetryCacheLimits(ctx)
 	}
 	if err != nil {
-		s.cancel()
+		period.cancel()
 		n.active.period.Store(nil)
 		return err
 	}
+
 	n.refreshHostsOnFailover()
 	n.setDataNodeCommandsEnabled(true)
 	n.fence.CheckForeignReplicas(ctx)
-	s.start = n.now()
-	n.leases.renewals.Reset(s.start)
+
+	period.start = n.now()
+	n.leases.renewals.Reset(period.start)
 	n.leases.recoveries.Reset()
 	n.active.scrub.lastStep = time.Time{}
-	n.active.lastTick = s.start
-	n.restorePoints.restorePeakClusterCapacity(s.start)
-	s.acceptsWrites.Store(true)
+	n.active.lastTick = period.start
+	n.restorePoints.restorePeakClusterCapacity(period.start)
+
+	period.acceptsWrites.Store(true)
 	n.leaveStartupSafeModeIfReady()
-	go n.runActiveBackgroundLoop(s)
+	go n.runActiveBackgroundLoop(period)
 	return nil
 }
 
@@ -70,15 +74,17 @@ func (n *NameNode) refreshHostsOnFailover() {
 // StopActive stops the services that only the active NameNode runs, and waits for them. New
 // mutations fail with a Standby error; those already proposed complete normally.
 func (n *NameNode) StopActive() {
-	s := n.active.period.Load()
-	if s == nil {
+	period := n.active.period.Load()
+	if period == nil {
 		return
 	}
-	s.acceptsWrites.Store(false)
-	s.cancel()
+
+	period.acceptsWrites.Store(false)
+	period.cancel()
+
 	// A background task may wait long for an edit, while the successor's edits are applied.
 	n.setDataNodeCommandsEnabled(false)
-	<-s.done
+	<-period.done
 	n.active.period.Store(nil)
 }
 
@@ -106,10 +112,11 @@ func (n *NameNode) periodicTaskInterval() time.Duration {
 
 // runActiveBackgroundLoop runs the background tasks of the active NameNode. Each has a goroutine,
 // so that one's backlog delays no other, and holds the namespace lock only for short batches.
-func (n *NameNode) runActiveBackgroundLoop(s *activePeriod) {
-	defer close(s.done)
-	n.rebuildLeasesAndWorkQueues(s.start)
-	ctx, wake := s.ctx, &n.active.wake
+func (n *NameNode) runActiveBackgroundLoop(period *activePeriod) {
+	defer close(period.done)
+	n.rebuildLeasesAndWorkQueues(period.start)
+
+	ctx, wake := period.ctx, &n.active.wake
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	if n.zones != nil {
@@ -131,6 +138,7 @@ func (n *NameNode) runActiveBackgroundLoop(s *activePeriod) {
 	} {
 		tasks.Go(func() { runOnSignal(ctx, task.wake, n.unlessJournalFailed(task.run)) })
 	}
+
 	ticker := time.NewTicker(n.periodicTaskInterval())
 	defer ticker.Stop()
 	runOnSignal(ctx, ticker.C, n.unlessJournalFailed(n.checkCluster))
@@ -174,6 +182,7 @@ func (n *NameNode) checkCluster(ctx context.Context) {
 func (n *NameNode) tickBlockManager(ctx context.Context) {
 	defer n.logHealthChanges()
 	defer n.leaveStartupSafeModeIfReady() // only a tick counts the reported block groups
+
 	tick := func() (more bool) {
 		n.nsMu.RLock()
 		defer n.nsMu.RUnlock()
@@ -182,6 +191,7 @@ func (n *NameNode) tickBlockManager(ctx context.Context) {
 	if !tick() {
 		return
 	}
+
 	read := n.beginLongRead(ctx, blockManagerUser)
 	defer read.end()
 	for tick() && read.yield(n.logHealthChanges) == nil {
@@ -228,17 +238,21 @@ const reapBatchSize = 2000
 // freeDeletedInodes frees deleted subtrees in small edits, so that other mutations can interleave.
 func (n *NameNode) freeDeletedInodes(ctx context.Context) {
 	for ctx.Err() == nil {
-		result, err := n.Propose(ctx, &op.Delete{Head: op.Head{Time: n.NowMillis()}, Reap: uint32(batchsize.Limit(reapBatchSize))})
+		result, err := n.Propose(ctx, &op.Delete{
+			Head: op.Head{Time: n.NowMillis()},
+			Reap: uint32(batchsize.Limit(reapBatchSize)),
+		})
 		if err != nil {
 			n.log.Warn("cannot free deleted inodes", "err", err)
 			return
 		}
-		d, ok := result.(*op.DeleteResult)
+
+		deleted, ok := result.(*op.DeleteResult)
 		if !ok {
 			return
 		}
-		n.leases.releaseDeletedFileLeases(ctx, d.Files)
-		if !d.Pending {
+		n.leases.releaseDeletedFileLeases(ctx, deleted.Files)
+		if !deleted.Pending {
 			return
 		}
 	}

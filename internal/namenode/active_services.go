@@ -49,13 +49,18 @@ type activePeriod struct {
 }
 
 // wakeups holds the channels that wake the background tasks early. Sends never block.
-type wakeups struct{ blocks, ids, nodes, parity, openFiles, leases, expiry, reap, satisfy chan struct{} }
+type wakeups struct {
+	blocks, ids, nodes, parity, openFiles, leases, expiry, reap, satisfy chan struct{}
+}
 
 func (a *activeServices) init() {
 	a.spareBlocks = make(chan op.BlockRange, 1)
 	a.spareBlocks <- op.BlockRange{}
+
 	w := &a.wake
-	for _, c := range []*chan struct{}{&w.blocks, &w.ids, &w.nodes, &w.parity, &w.openFiles, &w.leases, &w.expiry, &w.reap, &w.satisfy} {
+	for _, c := range []*chan struct{}{
+		&w.blocks, &w.ids, &w.nodes, &w.parity, &w.openFiles, &w.leases, &w.expiry, &w.reap, &w.satisfy,
+	} {
 		*c = make(chan struct{}, 1)
 	}
 }
@@ -63,7 +68,7 @@ func (a *activeServices) init() {
 // checkAcceptsMutations returns a Standby error unless this NameNode is active and accepts
 // mutations.
 func (a *activeServices) checkAcceptsMutations() error {
-	if s := a.period.Load(); s != nil && s.acceptsWrites.Load() {
+	if period := a.period.Load(); period != nil && period.acceptsWrites.Load() {
 		return nil
 	}
 	return &dfs.Error{Kind: dfs.Standby, Msg: "Operation category WRITE is not supported in state standby"}
@@ -73,16 +78,16 @@ func (n *NameNode) checkAcceptsMutations() error { return n.active.checkAcceptsM
 
 // activeSince returns when this NameNode became active.
 func (a *activeServices) activeSince() time.Time {
-	if s := a.period.Load(); s != nil && s.acceptsWrites.Load() {
-		return s.start
+	if period := a.period.Load(); period != nil && period.acceptsWrites.Load() {
+		return period.start
 	}
 	return time.Time{}
 }
 
 // becameStandbyChan returns a channel that is closed when the NameNode stops being active.
 func (a *activeServices) becameStandbyChan() <-chan struct{} {
-	if s := a.period.Load(); s != nil {
-		return s.ctx.Done()
+	if period := a.period.Load(); period != nil {
+		return period.ctx.Done()
 	}
 	return closedChan
 }

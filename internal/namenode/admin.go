@@ -19,21 +19,29 @@ func (n *NameNode) ClusterInfo() dfs.ClusterInfo { return n.cluster }
 
 // ServerDefaults returns the defaults that clients use for settings they have not configured.
 func (n *NameNode) ServerDefaults() dfs.ServerDefaults {
-	d := n.cfg.Files.Defaults
-	d.MinReplication = n.cfg.Files.MinReplication
-	return d
+	defaults := n.cfg.Files.Defaults
+	defaults.MinReplication = n.cfg.Files.MinReplication
+	return defaults
 }
 
 // FsStats returns the cluster's capacity, usage and block health counters.
 func (n *NameNode) FsStats() dfs.FsStats {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	s := n.blocks.StatsWithoutNodeCounts()
+
+	stats := n.blocks.StatsWithoutNodeCounts()
 	return dfs.FsStats{
-		Capacity: s.Capacity, Used: s.Used, Remaining: s.Remaining,
-		UnderReplicated: s.Blocks.LowRedundancy, Corrupt: s.Blocks.Corrupt, Missing: s.Blocks.Missing,
-		MissingReplOne: s.Blocks.MissingReplOne, BlocksInFuture: s.Blocks.FutureBytes, PendingDeletion: s.Blocks.PendingDeletion,
-		HighestPriority: s.Blocks.ByPriority[planner.PriorityHighest], Groups: s.Stripes.GroupStats,
+		Capacity:        stats.Capacity,
+		Used:            stats.Used,
+		Remaining:       stats.Remaining,
+		UnderReplicated: stats.Blocks.LowRedundancy,
+		Corrupt:         stats.Blocks.Corrupt,
+		Missing:         stats.Blocks.Missing,
+		MissingReplOne:  stats.Blocks.MissingReplOne,
+		BlocksInFuture:  stats.Blocks.FutureBytes,
+		PendingDeletion: stats.Blocks.PendingDeletion,
+		HighestPriority: stats.Blocks.ByPriority[planner.PriorityHighest],
+		Groups:          stats.Stripes.GroupStats,
 	}
 }
 
@@ -59,33 +67,38 @@ func (n *NameNode) DatanodeReport(c *protocol.Caller, typ dfs.DataNodeReportType
 		return nil, err
 	}
 	defer n.endRequest(r)
-	out := n.Datanodes(typ)
+
+	nodes := n.Datanodes(typ)
 	r.addAuditEntry(nil, "datanodeReport", "", "", nil)
-	return out, nil
+	return nodes, nil
 }
 
 // Datanodes is DatanodeReport without authorization and auditing, for in-process callers.
 func (n *NameNode) Datanodes(typ dfs.DataNodeReportType) []dfs.DataNodeInfo {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	var out []dfs.DataNodeInfo
+
+	var nodes []dfs.DataNodeInfo
 	for _, d := range n.blocks.Nodes(typ) {
-		out = append(out, *d)
+		nodes = append(nodes, *d)
 	}
 	if typ == dfs.ReportDead {
-		out = append(out, n.listUnregisteredHosts()...)
+		nodes = append(nodes, n.listUnregisteredHosts()...)
 	}
-	return out
+	return nodes
 }
 
 // DatanodeStorageReport returns the DataNodes of the given report type with their storages. It
 // requires superuser privilege.
-func (n *NameNode) DatanodeStorageReport(c *protocol.Caller, typ dfs.DataNodeReportType) ([]dfs.DataNodeStorageReport, error) {
+func (n *NameNode) DatanodeStorageReport(
+	c *protocol.Caller, typ dfs.DataNodeReportType,
+) ([]dfs.DataNodeStorageReport, error) {
 	r, err := n.beginSuperuserRequest(c, "getDatanodeStorageReport")
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	r.addAuditEntry(nil, "getDatanodeStorageReport", "", "", nil)
 	return n.StorageReports(typ), nil
 }
@@ -99,16 +112,22 @@ func (n *NameNode) SaveNamespace(ctx context.Context, c *protocol.Caller, timeWi
 		return false, err
 	}
 	defer n.endRequest(r)
+
 	if !n.safeMode.IsOn() {
-		return false, &dfs.Error{Kind: dfs.Other, Msg: "Safe mode should be turned ON in order to create namespace image."}
+		return false, &dfs.Error{
+			Kind: dfs.Other,
+			Msg:  "Safe mode should be turned ON in order to create namespace image.",
+		}
 	}
 	if timeWindow > 0 || txGap > 0 {
-		s := n.journal.Stats()
-		last := s.Checkpoint
-		if !last.At.IsZero() && r.now.Sub(last.At) < time.Duration(timeWindow)*time.Second && int64(s.LastTx-last.TxID) <= txGap {
+		stats := n.journal.Stats()
+		last := stats.Checkpoint
+		isRecent := !last.At.IsZero() && r.now.Sub(last.At) < time.Duration(timeWindow)*time.Second
+		if isRecent && int64(stats.LastTx-last.TxID) <= txGap {
 			return false, nil
 		}
 	}
+
 	_, err = n.journal.Checkpoint(ctx)
 	r.addAuditEntry(err, "saveNamespace", "", "", nil)
 	return err == nil, err
@@ -121,9 +140,11 @@ func (n *NameNode) RollEdits(ctx context.Context, c *protocol.Caller) (dfs.TxID,
 		return 0, err
 	}
 	defer n.endRequest(r)
+
 	if n.safeMode.IsOn() {
 		return 0, n.safeMode.NewError("", "Log not rolled", r.now)
 	}
+
 	txid, err := n.journal.Roll(ctx)
 	r.addAuditEntry(err, "rollEditLog", "", "", nil)
 	return txid, err
@@ -137,12 +158,14 @@ func (n *NameNode) RefreshNodes(ctx context.Context, c *protocol.Caller) error {
 		return err
 	}
 	defer n.endRequest(r)
+
 	if err := n.reloadHostFiles(); err != nil {
 		return err
 	}
 	n.refreshAdminStates(r.now)
 	n.blocks.ForgetAbsentVolumes()
 	n.warnOfUnusedExcludes()
+
 	r.addAuditEntry(nil, "refreshNodes", "", "", nil)
 	n.wakeBlockManager()
 	return nil
@@ -155,31 +178,42 @@ func (n *NameNode) BlockDeletionStart() time.Time {
 
 // OpenFiles returns one page of the open files under path, in inode order, starting after the given
 // inode. If blockingOnly is set, it returns only files that delay a DataNode's decommissioning.
-func (n *NameNode) OpenFiles(c *protocol.Caller, after dfs.InodeID, path string, blockingOnly bool) (files []dfs.OpenFile, more bool, err error) {
+func (n *NameNode) OpenFiles(
+	c *protocol.Caller, after dfs.InodeID, path string, blockingOnly bool,
+) (files []dfs.OpenFile, more bool, err error) {
 	r, err := n.beginSuperuserRequest(c, "listOpenFiles")
 	if err != nil {
 		return nil, false, err
 	}
 	defer n.endRequest(r)
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	var only map[dfs.InodeID]bool
+
+	var blocking map[dfs.InodeID]bool
 	if blockingOnly {
-		only = n.findFilesDelayingDecommissionLocked()
+		blocking = n.findFilesDelayingDecommissionLocked()
 	}
-	top := n.lookupSubtreeLocked(path)
+	subtree := n.lookupSubtreeLocked(path)
+
 	for {
 		page := n.ns.ListOpenFiles(after, openFilesPageSize)
-		for _, o := range page {
-			after = o.ID
-			if (blockingOnly && !only[o.ID]) || !n.ns.IsWithin(o.ID, top) {
+		for _, open := range page {
+			after = open.ID
+			if (blockingOnly && !blocking[open.ID]) || !n.ns.IsWithin(open.ID, subtree) {
 				continue
 			}
 			if len(files) == openFilesPageSize {
 				return files, true, nil
 			}
-			files = append(files, dfs.OpenFile{ID: o.ID, Path: n.ns.ShortPath(o.ID), Holder: o.Holder, Machine: o.Machine})
+			files = append(files, dfs.OpenFile{
+				ID:      open.ID,
+				Path:    n.ns.ShortPath(open.ID),
+				Holder:  open.Holder,
+				Machine: open.Machine,
+			})
 		}
+
 		if len(page) < openFilesPageSize {
 			r.addAuditEntry(nil, "listOpenFiles", path, "", nil)
 			return files, false, nil
@@ -205,12 +239,15 @@ const maxCorruptFiles = 100
 
 // CorruptFiles returns the files under path that have a block without a healthy replica. To get the
 // next page, pass the returned cursor as the cookie argument.
-func (n *NameNode) CorruptFiles(c *protocol.Caller, path, cookie string) (paths []string, next string, err error) {
+func (n *NameNode) CorruptFiles(
+	c *protocol.Caller, path, cookie string,
+) (paths []string, next string, err error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, "", err
 	}
 	defer n.endRequest(r)
+
 	// With authentication, require a superuser: the result can name files that other users have no
 	// right to list.
 	if c.Auth != nil {
@@ -218,18 +255,20 @@ func (n *NameNode) CorruptFiles(c *protocol.Caller, path, cookie string) (paths 
 			return nil, "", err
 		}
 	}
+
 	var after uint64
 	if cookie != "" {
 		if after, err = strconv.ParseUint(cookie, 10, 64); err != nil {
 			return nil, "", dfs.Errorf(dfs.IllegalArgument, "cookie %q is not a number", cookie)
 		}
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	top := n.lookupSubtreeLocked(path)
+	subtree := n.lookupSubtreeLocked(path)
 	n.health.forEachLostBlockLocked(dfs.BlockID(after), func(b *op.BlockInfo) bool {
 		after = uint64(b.ID)
-		if n.ns.IsWithin(b.File, top) {
+		if n.ns.IsWithin(b.File, subtree) {
 			paths = append(paths, n.ns.ShortPath(b.File))
 		}
 		return len(paths) < maxCorruptFiles
@@ -255,8 +294,8 @@ func (n *NameNode) RefreshGroups(*protocol.Caller) error {
 }
 
 // CheckSuperuser returns an error unless the caller is a superuser.
-func (n *NameNode) CheckSuperuser(c *protocol.Caller, op string) error {
-	r, err := n.beginSuperuserRequest(c, op)
+func (n *NameNode) CheckSuperuser(c *protocol.Caller, cmd string) error {
+	r, err := n.beginSuperuserRequest(c, cmd)
 	if err != nil {
 		return err
 	}

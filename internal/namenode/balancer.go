@@ -20,12 +20,15 @@ const maxBalancerBlocks = 100_000
 // DatanodeBlocks implements the balancer's getBlocks: it returns blocks stored on a DataNode, up to
 // the requested total size. The scan starts at a random block so that successive results differ.
 // Blocks of recently used files come last.
-func (n *NameNode) DatanodeBlocks(ctx context.Context, c *protocol.Caller, req *dfs.GetBlocksRequest) ([]dfs.BlockWithLocations, error) {
+func (n *NameNode) DatanodeBlocks(
+	ctx context.Context, c *protocol.Caller, req *dfs.GetBlocksRequest,
+) ([]dfs.BlockWithLocations, error) {
 	r, err := n.beginSuperuserRequest(c, "getBlocks")
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	switch {
 	case req.Size <= 0:
 		return nil, dfs.Errorf(dfs.RuntimeIllegal, "Unexpected not positive size: %d", req.Size)
@@ -35,22 +38,26 @@ func (n *NameNode) DatanodeBlocks(ctx context.Context, c *protocol.Caller, req *
 	if err := n.safeMode.RejectIfInSafeMode("execute getBlocks", "", r.now); err != nil {
 		return nil, err
 	}
-	s := &balancerScan{n: n, req: req, coldBefore: r.startTimeMillis() - req.Interval}
+
+	scan := &balancerScan{n: n, req: req, coldBefore: r.startTimeMillis() - req.Interval}
 	read := n.beginLongRead(ctx, c.User)
 	defer read.end()
-	q := &blockmanager.MovableBlocksQuery{Node: req.Node.UUID, Type: req.Type, MinSize: req.MinSize}
-	for more := true; more && s.size < req.Size && len(s.found) < maxBalancerBlocks; {
-		if more, err = s.scanBlockBatch(q); err == nil {
-			err = read.yield(nil)
-		}
+	query := &blockmanager.MovableBlocksQuery{Node: req.Node.UUID, Type: req.Type, MinSize: req.MinSize}
+	for more := true; more && !scan.isFull(); {
+		more, err = scan.scanBlockBatch(query)
 		if err != nil {
 			return nil, err
 		}
+		if err := read.yield(nil); err != nil {
+			return nil, err
+		}
 	}
-	for i := 0; i < len(s.warm) && s.size < req.Size; i++ {
-		s.addBlockToResult(s.warm[i])
+
+	// Use the blocks of recently used files only if the others do not reach the requested size.
+	for i := 0; i < len(scan.warm) && scan.size < req.Size; i++ {
+		scan.addBlockToResult(scan.warm[i])
 	}
-	return s.found, nil
+	return scan.found, nil
 }
 
 // balancerScan holds the state of one getBlocks call.
@@ -59,8 +66,13 @@ type balancerScan struct {
 	req        *dfs.GetBlocksRequest
 	coldBefore int64 // prefer blocks of files that were last used before this time
 	found      []dfs.BlockWithLocations
-	warm       []dfs.BlockWithLocations
-	size       int64
+	warm       []dfs.BlockWithLocations // blocks of recently used files
+	size       int64                    // bytes that the DataNode stores of the blocks in found
+}
+
+// isFull reports whether the result has reached the requested size or the limit on blocks.
+func (s *balancerScan) isFull() bool {
+	return s.size >= s.req.Size || len(s.found) >= maxBalancerBlocks
 }
 
 func (s *balancerScan) addBlockToResult(b dfs.BlockWithLocations) {
@@ -71,10 +83,11 @@ func (s *balancerScan) addBlockToResult(b dfs.BlockWithLocations) {
 func (s *balancerScan) scanBlockBatch(q *blockmanager.MovableBlocksQuery) (more bool, err error) {
 	s.n.nsMu.RLock()
 	defer s.n.nsMu.RUnlock()
+
 	blocks, more, err := s.n.blocks.AppendMovableBlocks(nil, q, batchsize.Limit(blockScanBatchSize))
 	for _, b := range blocks {
 		switch {
-		case s.size >= s.req.Size || len(s.found) >= maxBalancerBlocks:
+		case s.isFull():
 		case s.req.Interval > 0 && s.isFileRecentlyUsedLocked(b.ID):
 			if len(s.warm) < maxBalancerBlocks {
 				s.warm = append(s.warm, b)

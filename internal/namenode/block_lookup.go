@@ -7,17 +7,21 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// LocateBlock returns the DataNodes that a reader of a block or an internal block would try, in order.
-// For a block under construction, they include every member of its pipeline. It is for in-process
-// callers: it checks no permission, and also works on a standby.
+// LocateBlock returns the DataNodes that a reader of a block or an internal block would try, in
+// order. For a block under construction, they include every member of its pipeline. It is for
+// in-process callers: it checks no permission, and also works on a standby.
 func (n *NameNode) LocateBlock(id dfs.BlockID) []dfs.DataNodeID {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
+
 	var located dfs.LocatedBlock
 	located.Locs, _ = n.blocks.LocateReplicas(nil, id, netip.Addr{})
-	if b, ok := n.ns.Block(id); ok && !id.IsStriped() && b.State != protocol.BlockCompleted && b.State != protocol.BlockCommitted {
+	b, ok := n.ns.Block(id)
+	isBeingWritten := ok && b.State != protocol.BlockCompleted && b.State != protocol.BlockCommitted
+	if isBeingWritten && !id.IsStriped() {
 		n.addMissingPipelineMembersLocked(&located, b.File)
 	}
+
 	nodes := make([]dfs.DataNodeID, len(located.Locs))
 	for i, loc := range located.Locs {
 		nodes[i] = loc.Node.DataNodeID

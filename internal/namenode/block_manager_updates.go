@@ -13,87 +13,93 @@ import (
 //
 // The clock is read only for edits that affect blocks. Reading it for every edit cost followers 2 %
 // of their CPU time.
-func (n *NameNode) updateBlockManagerLocked(o op.Op, result any) {
-	switch r := result.(type) {
+func (n *NameNode) updateBlockManagerLocked(edit op.Op, result any) {
+	switch res := result.(type) {
 	case *op.AddBlockResult:
-		if !r.Retried {
-			n.blocks.BlockAllocated(n.now(), r.Block, nil)
+		if !res.Retried {
+			n.blocks.BlockAllocated(n.now(), res.Block, nil)
 		}
-		if r.Completed.ID != 0 {
-			n.blocks.BlockCompleted(n.now(), r.Completed)
+		if res.Completed.ID != 0 {
+			n.blocks.BlockCompleted(n.now(), res.Completed)
 		}
 	case *op.CreateResult:
-		n.notifyBlocksRemovedLocked(r.Removed, r.Groups)
-		if o, ok := o.(*op.CreateClosed); ok && !r.Retried {
-			n.blocks.BlockCompleted(n.now(), o.Block)
+		n.notifyBlocksRemovedLocked(res.Removed, res.Groups)
+		if create, ok := edit.(*op.CreateClosed); ok && !res.Retried {
+			n.blocks.BlockCompleted(n.now(), create.Block)
 		}
 	case *op.DeleteResult:
-		n.notifyBlocksRemovedLocked(r.Blocks, r.Groups)
+		n.notifyBlocksRemovedLocked(res.Blocks, res.Groups)
 	case *op.SnapshotResult:
-		n.notifyBlocksRemovedLocked(r.Blocks, r.Groups)
-		n.notifyRollbackLocked(r.Rollback)
-		if u, ok := o.(*op.Upgrade); ok && u.Action == op.UpgradeFinalize {
+		n.notifyBlocksRemovedLocked(res.Blocks, res.Groups)
+		n.notifyRollbackLocked(res.Rollback)
+		if u, ok := edit.(*op.Upgrade); ok && u.Action == op.UpgradeFinalize {
 			n.blocks.RecheckUnknownBlocks()
 		}
 	case *op.RenameResult:
-		n.notifyBlocksRemovedLocked(r.Blocks, r.Groups)
+		n.notifyBlocksRemovedLocked(res.Blocks, res.Groups)
 	case *op.TruncateResult:
-		n.notifyBlocksRemovedLocked(r.Removed, r.Groups)
-		if r.GenStamp != 0 {
-			n.leases.trackReopenedBlock(n.now(), r.Last)
+		n.notifyBlocksRemovedLocked(res.Removed, res.Groups)
+		if res.GenStamp != 0 {
+			n.leases.trackReopenedBlock(n.now(), res.Last)
 		}
 	case *op.AppendResult:
-		if r.Last != nil {
-			n.leases.trackReopenedBlock(n.now(), r.Last.Block)
+		if res.Last != nil {
+			n.leases.trackReopenedBlock(n.now(), res.Last.Block)
 		}
 	case *op.BlockChange:
-		n.notifyBlockChangedLocked(o, r)
+		n.notifyBlockChangedLocked(edit, res)
 	case *protocol.GroupChange:
-		if o.(*op.ParityGroup).Action != op.GroupAllocate {
-			n.notifyParityGroupChangedLocked(r)
+		if edit.(*op.ParityGroup).Action != op.GroupAllocate {
+			n.notifyParityGroupChangedLocked(res)
 		}
 	case *op.SetAttrResult:
-		if o := o.(*op.SetAttr); o.Mask&op.AttrReplication != 0 && r.OK {
-			n.notifyReplicationChangedLocked(o.Target)
+		if attrs := edit.(*op.SetAttr); attrs.Mask&op.AttrReplication != 0 && res.OK {
+			n.notifyReplicationChangedLocked(attrs.Target)
 		}
 	}
+
 	for _, b := range n.ns.BlocksToRecheck() {
 		n.blocks.BlockCompleted(n.now(), b) // also evaluates the block's redundancy
 	}
 }
 
 // notifyBlockChangedLocked notifies the block manager of an edit that affects a single block.
-func (n *NameNode) notifyBlockChangedLocked(o op.Op, r *op.BlockChange) {
-	switch o := o.(type) {
+func (n *NameNode) notifyBlockChangedLocked(edit op.Op, change *op.BlockChange) {
+	switch edit := edit.(type) {
 	case *op.AbandonBlock:
-		if r.Changed {
-			n.blocks.BlocksDeleted(n.now(), []dfs.Block{r.Block})
+		if change.Changed {
+			n.blocks.BlocksDeleted(n.now(), []dfs.Block{change.Block})
 		}
 	case *op.UpdateBlocks:
-		switch o.Action {
+		switch edit.Action {
 		case op.BlockPipeline:
-			n.blocks.PipelineChanged(n.now(), r.Block)
+			n.blocks.PipelineChanged(n.now(), change.Block)
 		case op.BlockComplete:
-			n.blocks.BlockCompleted(n.now(), r.Block)
+			n.blocks.BlockCompleted(n.now(), change.Block)
 		}
 	case *op.CommitSync:
-		if o.Unproven && r.Changed {
-			n.log.Warn("closed a file without proof of its length, because a DataNode of its pipeline is missing; see fsck",
-				"inode", r.File, "block", r.Block.String())
+		if edit.Unproven && change.Changed {
+			n.log.Warn("closed a file without proof of its length, "+
+				"because a DataNode of its pipeline is missing; see fsck",
+				"inode", change.File, "block", change.Block.String())
 		}
+
 		// After the rollback of an upgrade, a proven recovery leaves a record too.
-		if u, ok := n.ns.LookupUnprovenBlock(o.Block.ID); ok && u.RecoveryID == o.Recovery && r.Changed {
-			n.blocks.BlockLengthUnproven(n.now(), o.Block.ID, o.Recovery, !o.Remove && o.GenStamp == o.Recovery, o.Awaited)
+		unproven, ok := n.ns.LookupUnprovenBlock(edit.Block.ID)
+		if ok && unproven.RecoveryID == edit.Recovery && change.Changed {
+			isRecovered := !edit.Remove && edit.GenStamp == edit.Recovery
+			n.blocks.BlockLengthUnproven(n.now(), edit.Block.ID, edit.Recovery, isRecovered, edit.Awaited)
 		}
-		if o.Remove && r.Changed {
-			n.blocks.BlocksDeleted(n.now(), []dfs.Block{o.Block})
+
+		if edit.Remove && change.Changed {
+			n.blocks.BlocksDeleted(n.now(), []dfs.Block{edit.Block})
 		}
-		n.notifyBlocksRemovedLocked(r.Removed, r.Groups)
-		n.notifyCompletedBlocksLocked(r.File)
+		n.notifyBlocksRemovedLocked(change.Removed, change.Groups)
+		n.notifyCompletedBlocksLocked(change.File)
 	case *op.Close:
-		n.notifyCompletedBlocksLocked(r.File)
+		n.notifyCompletedBlocksLocked(change.File)
 	case *op.Concat:
-		n.notifyReplicationChangedLocked(r.File)
+		n.notifyReplicationChangedLocked(change.File)
 	}
 }
 
@@ -116,19 +122,20 @@ func (n *NameNode) notifyParityGroupChangedLocked(c *protocol.GroupChange) {
 
 // notifyRollbackLocked notifies the block manager of the blocks that a namespace rollback has
 // changed but not deleted.
-func (n *NameNode) notifyRollbackLocked(r *op.RollbackResult) {
-	if r == nil {
+func (n *NameNode) notifyRollbackLocked(rollback *op.RollbackResult) {
+	if rollback == nil {
 		return
 	}
+
 	now := n.now()
-	for _, b := range r.Completed {
+	for _, b := range rollback.Completed {
 		n.blocks.BlockCompleted(now, b)
 	}
-	for _, b := range r.Copies {
+	for _, b := range rollback.Copies {
 		n.blocks.BlockReopened(now, b)
 	}
-	for _, f := range r.Files {
-		n.notifyReplicationChangedLocked(f)
+	for _, file := range rollback.Files {
+		n.notifyReplicationChangedLocked(file)
 	}
 }
 

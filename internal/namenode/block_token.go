@@ -29,7 +29,10 @@ func newBlockTokenIssuer(cfg *Config, now time.Time) *token.BlockTokenIssuer {
 func (n *NameNode) BlockTokenIssuer() *token.BlockTokenIssuer { return n.blockTokens }
 
 func (c *Config) dataTransferSecurity() control.DataSecurity {
-	return control.DataSecurity{BlockTokens: c.Attrs.BlockTokens.Enable, Encrypt: c.Files.Defaults.EncryptTransfer}
+	return control.DataSecurity{
+		BlockTokens: c.Attrs.BlockTokens.Enable,
+		Encrypt:     c.Files.Defaults.EncryptTransfer,
+	}
 }
 
 // maxTokenStorages is the most storage IDs that a block token lists, because a token must fit into
@@ -44,12 +47,15 @@ func (r *request) attachBlockToken(b *dfs.LocatedBlock, modes token.Modes) *dfs.
 	if issuer == nil {
 		return b
 	}
+
 	id := token.Block{User: r.who.User, Pool: b.PoolID, ID: b.ID, Modes: modes}
 	if modes != token.ModeRead && len(b.Locs) <= maxTokenStorages {
-		for _, l := range b.Locs {
-			id.Types, id.Storages = append(id.Types, l.Type), append(id.Storages, l.Storage)
+		for _, loc := range b.Locs {
+			id.Types = append(id.Types, loc.Type)
+			id.Storages = append(id.Storages, loc.Storage)
 		}
 	}
+
 	b.Token = issuer.Keys(r.now).Sign(id, r.now, issuer.Protobuf)
 	for i, index := range b.Indices {
 		internalID := id
@@ -70,17 +76,22 @@ func (r *request) attachPaddedBlockToken(b *dfs.LocatedBlock, modes token.Modes,
 
 // attachReadTokens adds read tokens to the blocks of a file that the user has opened. Listings get
 // no tokens, because they do not require read permission on the file.
-func (r *request) attachReadTokens(l *dfs.LocatedBlocks) {
+func (r *request) attachReadTokens(located *dfs.LocatedBlocks) {
 	if r.n.blockTokens == nil {
 		return
 	}
-	for i := range l.Blocks {
-		r.attachBlockToken(&l.Blocks[i], token.ModeRead)
+	for i := range located.Blocks {
+		r.attachBlockToken(&located.Blocks[i], token.ModeRead)
 	}
-	if k := len(l.Blocks); l.Last != nil && k > 0 && l.Blocks[k-1].ID == l.Last.ID {
-		l.Last.Token, l.Last.Tokens = l.Blocks[k-1].Token, l.Blocks[k-1].Tokens
-	} else if l.Last != nil {
-		r.attachBlockToken(l.Last, token.ModeRead)
+
+	if located.Last == nil {
+		return
+	}
+	// The last block need not be signed again if it is also in the list.
+	if i := len(located.Blocks) - 1; i >= 0 && located.Blocks[i].ID == located.Last.ID {
+		located.Last.Token, located.Last.Tokens = located.Blocks[i].Token, located.Blocks[i].Tokens
+	} else {
+		r.attachBlockToken(located.Last, token.ModeRead)
 	}
 }
 
@@ -91,26 +102,27 @@ func (r *request) checkBlockWriteAccessLocked(file dfs.InodeID) error {
 	if r.n.blockTokens == nil || r.who.IsSuperuser {
 		return nil
 	}
-	f, ok := r.n.ns.Inode(file)
-	if ok && r.n.ns.Status(&f).Owner == r.who.User {
+
+	ino, ok := r.n.ns.Inode(file)
+	if ok && r.n.ns.Status(&ino).Owner == r.who.User {
 		return nil
 	}
-	if ok && r.who.HasAccess(dfs.Write, &f) {
+
+	if ok && r.who.HasAccess(dfs.Write, &ino) {
 		if err := r.admitPathOfInodeLocked(file); err != nil {
 			return err
 		}
-		var w namespace.ResolvedPath
+		// A user who is not the owner must also be able to reach the file by its path.
+		var walk namespace.ResolvedPath
 		path, _ := r.n.ns.Path(file)
-		if names, err := dfs.PathComponents(path); err == nil && r.n.ns.ResolvePath(&w, names) == nil && r.who.CheckTraverse(&w, false) == nil {
+		names, err := dfs.PathComponents(path)
+		if err == nil && r.n.ns.ResolvePath(&walk, names) == nil && r.who.CheckTraverse(&walk, false) == nil {
 			return nil
 		}
 	}
-	return dfs.Errorf(
-		dfs.Permission,
-		"Permission denied: user=%s, access=WRITE, inode %d: only a user who owns or may write a file can work on its blocks",
-		r.who.User,
-		file,
-	)
+
+	return dfs.Errorf(dfs.Permission, "Permission denied: user=%s, access=WRITE, inode %d: "+
+		"only a user who owns or may write a file can work on its blocks", r.who.User, file)
 }
 
 // canRenewLease reports whether the caller may renew holder's lease. With block tokens, that
@@ -121,11 +133,13 @@ func (n *NameNode) canRenewLease(c *protocol.Caller, holder string) (bool, error
 	if n.blockTokens == nil {
 		return true, nil
 	}
+
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return false, err
 	}
 	defer n.endRequest(r)
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	return slices.ContainsFunc(n.ns.AppendLeasedFiles(nil, holder), func(file dfs.InodeID) bool {

@@ -35,6 +35,7 @@ func (c *heartbeatResponseCache) LockLastResponse(req *control.HeartbeatRequest)
 	if req.Number == 0 {
 		return nil
 	}
+
 	c.mu.Lock()
 	last := c.byNode[req.UUID]
 	if last == nil {
@@ -45,6 +46,7 @@ func (c *heartbeatResponseCache) LockLastResponse(req *control.HeartbeatRequest)
 		c.byNode[req.UUID] = last
 	}
 	c.mu.Unlock()
+
 	last.mu.Lock()
 	return last
 }
@@ -59,7 +61,9 @@ func (c *heartbeatResponseCache) forgetDataNode(uuid string) {
 
 // unacknowledgedCommands returns the commands to resend to a DataNode. The late result is true if a
 // newer heartbeat has already been answered, so the DataNode will not read this response.
-func (r *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest, epoch uint64) (commands []protocol.Command, late bool) {
+func (r *heartbeatResponse) unacknowledgedCommands(
+	req *control.HeartbeatRequest, epoch uint64,
+) (commands []protocol.Command, late bool) {
 	switch {
 	case r == nil || r.epoch != epoch:
 		return nil, false
@@ -72,7 +76,9 @@ func (r *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest
 }
 
 // RecordCommandsAndUnlock remembers the commands of a heartbeat response and releases the lock.
-func (r *heartbeatResponse) RecordCommandsAndUnlock(req *control.HeartbeatRequest, epoch uint64, commands []protocol.Command) {
+func (r *heartbeatResponse) RecordCommandsAndUnlock(
+	req *control.HeartbeatRequest, epoch uint64, commands []protocol.Command,
+) {
 	if r == nil {
 		return
 	}

@@ -66,8 +66,9 @@ type Config struct {
 	TickInterval time.Duration
 
 	// Group configures Raft for HA; nil means a standalone NameNode. Start overwrites Group.OnRole.
-	Group  *ha.Options
-	Blocks blockmanager.Config // block manager settings; Start fills in the replication factors and OnFinalized
+	Group *ha.Options
+	// Blocks configures the block manager. Start fills in the replication factors and OnFinalized.
+	Blocks blockmanager.Config
 	Hosts  HostsConfig
 	// Reread reads the named settings from the configuration again and passes them to its callback.
 	// If Reread is nil, refresh commands cannot reload settings.
@@ -100,11 +101,11 @@ type FileConfig struct {
 	ListLimit      int                // maximum entries per listing response (dfs.ls.limit)
 	// AccessTimePrecision is dfs.namenode.accesstime.precision; negative disables access times.
 	AccessTimePrecision time.Duration
-	// AddBlockWait is how long addBlock, append and complete wait for a replica to be reported before
-	// they fail or return false. The default is 2 s; a negative value disables the wait.
+	// AddBlockWait is how long addBlock, append and complete wait for a replica to be reported
+	// before they fail or return false. The default is 2 s; a negative value disables the wait.
 	AddBlockWait time.Duration
-	// NoDegradedAppends keeps the NameNode from lowering the replication in the response to an append.
-	// It is the opposite of redoubt.namenode.append.degraded.enabled.
+	// NoDegradedAppends keeps the NameNode from lowering the replication in the response to an
+	// append. It is the opposite of redoubt.namenode.append.degraded.enabled.
 	NoDegradedAppends bool
 	Parity            ParityConfig
 	Erasure           ErasureConfig
@@ -193,40 +194,47 @@ func (c Config) WithDefaults() Config {
 		c.Durable.Startup = new(safemode.StartupProgress)
 	}
 	c.Supergroup = cmp.Or(c.Supergroup, "supergroup")
-	f := &c.Files
-	f.Defaults.BlockSize = cmp.Or(f.Defaults.BlockSize, int64(dfs.DefaultBlockSize))
-	f.Defaults.BytesPerChecksum = cmp.Or(f.Defaults.BytesPerChecksum, uint32(dfs.BytesPerChecksum))
-	f.Defaults.WritePacketSize = cmp.Or(f.Defaults.WritePacketSize, uint32(dfs.DefaultWritePacket))
-	f.Defaults.Replication = cmp.Or(f.Defaults.Replication, uint16(dfs.DefaultReplication))
-	f.Defaults.FileBufferSize = cmp.Or(f.Defaults.FileBufferSize, uint32(dfs.DefaultFileBuffer))
-	f.Defaults.ChecksumType = cmp.Or(f.Defaults.ChecksumType, dfs.ChecksumCRC32C)
-	f.MinReplication = cmp.Or(f.MinReplication, uint16(1))
-	f.MaxReplication = cmp.Or(f.MaxReplication, uint16(dfs.MaxReplication))
-	f.MinBlockSize = cmp.Or(f.MinBlockSize, int64(dfs.MinBlockSize))
-	f.MaxBlocks = cmp.Or(f.MaxBlocks, dfs.MaxBlocksPerFile)
-	f.MaxComponent = cmp.Or(f.MaxComponent, dfs.MaxComponentLength)
-	f.MaxItems = cmp.Or(f.MaxItems, dfs.MaxDirectoryItems)
-	f.ListLimit = cmp.Or(f.ListLimit, dfs.MaxListing)
-	f.AccessTimePrecision = cmp.Or(f.AccessTimePrecision, time.Hour)
-	f.AddBlockWait = cmp.Or(f.AddBlockWait, 2*time.Second)
-	f.UncommittedRetention = cmp.Or(f.UncommittedRetention, 24*time.Hour)
-	f.KeyServer.Timeout = cmp.Or(f.KeyServer.Timeout, kms.DefaultTimeout)
-	f.Trash.Homes = cmp.Or(f.Trash.Homes, "/user")
-	f.Trash.Zone = cmp.Or(f.Trash.Zone, time.Local)
-	f.Erasure = f.Erasure.WithDefaults()
-	f.Guards.Protected = normalizeProtectedDirs(f.Guards.Protected)
+
+	files := &c.Files
+	files.Defaults.BlockSize = cmp.Or(files.Defaults.BlockSize, int64(dfs.DefaultBlockSize))
+	files.Defaults.BytesPerChecksum = cmp.Or(files.Defaults.BytesPerChecksum, uint32(dfs.BytesPerChecksum))
+	files.Defaults.WritePacketSize = cmp.Or(files.Defaults.WritePacketSize, uint32(dfs.DefaultWritePacket))
+	files.Defaults.Replication = cmp.Or(files.Defaults.Replication, uint16(dfs.DefaultReplication))
+	files.Defaults.FileBufferSize = cmp.Or(files.Defaults.FileBufferSize, uint32(dfs.DefaultFileBuffer))
+	files.Defaults.ChecksumType = cmp.Or(files.Defaults.ChecksumType, dfs.ChecksumCRC32C)
+
+	files.MinReplication = cmp.Or(files.MinReplication, uint16(1))
+	files.MaxReplication = cmp.Or(files.MaxReplication, uint16(dfs.MaxReplication))
+	files.MinBlockSize = cmp.Or(files.MinBlockSize, int64(dfs.MinBlockSize))
+	files.MaxBlocks = cmp.Or(files.MaxBlocks, dfs.MaxBlocksPerFile)
+	files.MaxComponent = cmp.Or(files.MaxComponent, dfs.MaxComponentLength)
+	files.MaxItems = cmp.Or(files.MaxItems, dfs.MaxDirectoryItems)
+	files.ListLimit = cmp.Or(files.ListLimit, dfs.MaxListing)
+	files.AccessTimePrecision = cmp.Or(files.AccessTimePrecision, time.Hour)
+	files.AddBlockWait = cmp.Or(files.AddBlockWait, 2*time.Second)
+	files.UncommittedRetention = cmp.Or(files.UncommittedRetention, 24*time.Hour)
+
+	files.KeyServer.Timeout = cmp.Or(files.KeyServer.Timeout, kms.DefaultTimeout)
+	files.Trash.Homes = cmp.Or(files.Trash.Homes, "/user")
+	files.Trash.Zone = cmp.Or(files.Trash.Zone, time.Local)
+	files.Erasure = files.Erasure.WithDefaults()
+	files.Guards.Protected = normalizeProtectedDirs(files.Guards.Protected)
+	files.Snapshots.MaxPerDir = cmp.Or(files.Snapshots.MaxPerDir, maxSnapshots)
+	files.Snapshots.MaxTotal = cmp.Or(files.Snapshots.MaxTotal, maxSnapshots)
+	files.History.Step = cmp.Or(files.History.Step, time.Minute)
+	files.History.Space = cmp.Or(files.History.Space, 10)
+
 	c.Attrs.BlockTokens = c.Attrs.BlockTokens.WithDefaults()
 	c.Attrs.Delegation = c.Attrs.Delegation.WithDefaults()
 	c.Attrs.MaxXAttrs = cmp.Or(c.Attrs.MaxXAttrs, 32)
 	c.Attrs.MaxXAttrSize = cmp.Or(c.Attrs.MaxXAttrSize, 16<<10)
-	f.Snapshots.MaxPerDir = cmp.Or(f.Snapshots.MaxPerDir, maxSnapshots)
-	f.Snapshots.MaxTotal = cmp.Or(f.Snapshots.MaxTotal, maxSnapshots)
-	f.History.Step = cmp.Or(f.History.Step, time.Minute)
-	f.History.Space = cmp.Or(f.History.Space, 10)
+
 	liveness := c.Blocks.WithDefaults().Liveness
 	c.SafeMode = c.SafeMode.WithDefaults(liveness.Heartbeat, liveness.Stale)
 	c.Leases.Hard = cmp.Or(c.Leases.Hard, dfs.DefaultLeaseHardMS*time.Millisecond)
 	c.Leases.Soft = cmp.Or(c.Leases.Soft, min(c.Leases.Hard, dfs.DefaultLeaseSoftMS*time.Millisecond))
+	c.Leases.Retry = cmp.Or(c.Leases.Retry, 10*time.Second)
+
 	c.Durable.CheckpointTxns = cmp.Or(c.Durable.CheckpointTxns, 1_000_000)
 	c.Durable.CheckpointPeriod = cmp.Or(c.Durable.CheckpointPeriod, time.Hour)
 	c.Durable.Retain = cmp.Or(c.Durable.Retain, 2)
@@ -236,7 +244,7 @@ func (c Config) WithDefaults() Config {
 	c.Durable.RetryCacheCapacity = cmp.Or(c.Durable.RetryCacheCapacity, retry.Capacity)
 	c.Durable.RetryCacheExpiry = cmp.Or(c.Durable.RetryCacheExpiry,
 		time.Duration(retry.ExpiryMS)*time.Millisecond)
-	c.Leases.Retry = cmp.Or(c.Leases.Retry, 10*time.Second)
+
 	c.Files.Parity.ScrubPeriod = cmp.Or(c.Files.Parity.ScrubPeriod, 7*24*time.Hour)
 	c.Blocks.Liveness.Heartbeat = cmp.Or(c.Blocks.Liveness.Heartbeat, 3*time.Second)
 	c.ReportInterval = cmp.Or(c.ReportInterval, 6*time.Hour)
@@ -252,65 +260,74 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf("namenode: "+format, args...))
 		}
 	}
+
 	need(len(c.NameDirs) > 0, "dfs.namenode.name.dir: no directory is configured")
 	seen := map[string]bool{}
-	for _, d := range c.NameDirs {
-		need(d != "", "dfs.namenode.name.dir: a directory is empty")
-		need(!seen[d], "dfs.namenode.name.dir: %s is listed twice", d)
-		seen[d] = true
+	for _, dir := range c.NameDirs {
+		need(dir != "", "dfs.namenode.name.dir: a directory is empty")
+		need(!seen[dir], "dfs.namenode.name.dir: %s is listed twice", dir)
+		seen[dir] = true
 	}
 	need(c.Superuser != "", "the superuser has no name")
-	f := c.Files
-	need(f.Defaults.BlockSize >= f.MinBlockSize, "dfs.blocksize %d is below dfs.namenode.fs-limits.min-block-size %d", f.Defaults.BlockSize, f.MinBlockSize)
-	need(f.MinBlockSize > 0, "dfs.namenode.fs-limits.min-block-size %d is not positive", f.MinBlockSize)
-	need(f.Defaults.BytesPerChecksum > 0 && f.Defaults.BlockSize%int64(max(1, f.Defaults.BytesPerChecksum)) == 0,
-		"dfs.blocksize %d is not a multiple of dfs.bytes-per-checksum %d", f.Defaults.BlockSize, f.Defaults.BytesPerChecksum)
-	need(
-		f.MinReplication <= f.Defaults.Replication && f.Defaults.Replication <= f.MaxReplication,
+
+	files := c.Files
+	need(files.Defaults.BlockSize >= files.MinBlockSize,
+		"dfs.blocksize %d is below dfs.namenode.fs-limits.min-block-size %d",
+		files.Defaults.BlockSize, files.MinBlockSize)
+	need(files.MinBlockSize > 0, "dfs.namenode.fs-limits.min-block-size %d is not positive", files.MinBlockSize)
+	chunkSize := files.Defaults.BytesPerChecksum
+	need(chunkSize > 0 && files.Defaults.BlockSize%int64(max(1, chunkSize)) == 0,
+		"dfs.blocksize %d is not a multiple of dfs.bytes-per-checksum %d",
+		files.Defaults.BlockSize, chunkSize)
+	need(files.MinReplication <= files.Defaults.Replication && files.Defaults.Replication <= files.MaxReplication,
 		"dfs.replication %d is not between dfs.namenode.replication.min %d and dfs.replication.max %d",
-		f.Defaults.Replication,
-		f.MinReplication,
-		f.MaxReplication,
-	)
-	need(f.MaxReplication <= dfs.MaxReplication, "dfs.replication.max %d is above %d", f.MaxReplication, dfs.MaxReplication)
-	need(f.MaxBlocks > 0, "dfs.namenode.fs-limits.max-blocks-per-file %d is not positive", f.MaxBlocks)
-	need(f.MaxComponent > 0 && f.MaxComponent <= 1<<16-1, "dfs.namenode.fs-limits.max-component-length %d is not between 1 and 65535", f.MaxComponent)
-	need(f.MaxItems > 0 && f.MaxItems <= 6_400_000, "dfs.namenode.fs-limits.max-directory-items %d is not between 1 and 6400000", f.MaxItems)
-	need(f.Trash.Interval == 0 || f.Trash.Interval >= time.Millisecond, "fs.trash.interval %v is below a millisecond", f.Trash.Interval)
-	need(f.Trash.Checkpoint == 0 || f.Trash.Checkpoint >= time.Millisecond, "fs.trash.checkpoint.interval %v is below a millisecond", f.Trash.Checkpoint)
-	need(f.Trash.Homes[0] == '/', "dfs.user.home.dir.prefix %s is not an absolute path", f.Trash.Homes)
-	need(f.Guards.MaxObjects >= 0, "dfs.namenode.max.objects %d is negative", f.Guards.MaxObjects)
-	need(
-		f.History.Window >= 0 && f.History.Step > 0 && f.History.Window/f.History.Step <= maxRestorePointSteps,
+		files.Defaults.Replication, files.MinReplication, files.MaxReplication)
+	need(files.MaxReplication <= dfs.MaxReplication,
+		"dfs.replication.max %d is above %d", files.MaxReplication, dfs.MaxReplication)
+	need(files.MaxBlocks > 0, "dfs.namenode.fs-limits.max-blocks-per-file %d is not positive", files.MaxBlocks)
+	need(files.MaxComponent > 0 && files.MaxComponent <= 1<<16-1,
+		"dfs.namenode.fs-limits.max-component-length %d is not between 1 and 65535", files.MaxComponent)
+	need(files.MaxItems > 0 && files.MaxItems <= 6_400_000,
+		"dfs.namenode.fs-limits.max-directory-items %d is not between 1 and 6400000", files.MaxItems)
+
+	need(files.Trash.Interval == 0 || files.Trash.Interval >= time.Millisecond,
+		"fs.trash.interval %v is below a millisecond", files.Trash.Interval)
+	need(files.Trash.Checkpoint == 0 || files.Trash.Checkpoint >= time.Millisecond,
+		"fs.trash.checkpoint.interval %v is below a millisecond", files.Trash.Checkpoint)
+	need(files.Trash.Homes[0] == '/', "dfs.user.home.dir.prefix %s is not an absolute path", files.Trash.Homes)
+	need(files.Guards.MaxObjects >= 0, "dfs.namenode.max.objects %d is negative", files.Guards.MaxObjects)
+
+	history := files.History
+	need(history.Window >= 0 && history.Step > 0 && history.Window/history.Step <= maxRestorePointSteps,
 		"redoubt.namenode.history.window %v is not between 0 and %d times redoubt.namenode.history.step %v",
-		f.History.Window,
-		maxRestorePointSteps,
-		f.History.Step,
-	)
+		history.Window, maxRestorePointSteps, history.Step)
 	need(c.Durable.RetryCacheCapacity > 0,
 		"redoubt.namenode.retrycache.capacity %d is not positive", c.Durable.RetryCacheCapacity)
 	need(c.Durable.RetryCacheExpiry >= time.Second,
 		"dfs.namenode.retrycache.expirytime.millis %v is less than a second", c.Durable.RetryCacheExpiry)
-	need(f.ListLimit > 0, "dfs.ls.limit %d is not positive", f.ListLimit)
-	need(
-		c.Attrs.MaxXAttrSize > 0 && c.Attrs.MaxXAttrSize <= 32<<10,
-		"dfs.namenode.fs-limits.max-xattr-size %d is not between 1 and 32768",
-		c.Attrs.MaxXAttrSize,
-	)
-	need(
-		c.Attrs.BlockTokens.Enable || !f.Defaults.EncryptTransfer,
-		"dfs.encrypt.data.transfer takes its keys from block tokens: set dfs.block.access.token.enable=true",
-	)
-	need(c.SafeMode.MinDatanodes >= 0, "dfs.namenode.safemode.min.datanodes %d is negative", c.SafeMode.MinDatanodes)
-	need(c.Leases.Soft > 0 && c.Leases.Hard >= c.Leases.Soft, "lease limits: soft %v, hard %v: want 0 < soft <= hard", c.Leases.Soft, c.Leases.Hard)
-	need(c.Durable.CheckpointTxns > 0, "dfs.namenode.checkpoint.txns %d is not positive", c.Durable.CheckpointTxns)
-	need(c.Durable.CheckpointPeriod > 0, "dfs.namenode.checkpoint.period %v is not positive", c.Durable.CheckpointPeriod)
-	need((c.Hosts.Include == "" && c.Hosts.Exclude == "") || c.Hosts.ReadFile != nil, "dfs.hosts: no file reader is configured")
-	if uri := f.Defaults.KeyProvider; uri != "" {
+	need(files.ListLimit > 0, "dfs.ls.limit %d is not positive", files.ListLimit)
+
+	need(c.Attrs.MaxXAttrSize > 0 && c.Attrs.MaxXAttrSize <= 32<<10,
+		"dfs.namenode.fs-limits.max-xattr-size %d is not between 1 and 32768", c.Attrs.MaxXAttrSize)
+	need(c.Attrs.BlockTokens.Enable || !files.Defaults.EncryptTransfer,
+		"dfs.encrypt.data.transfer takes its keys from block tokens: set dfs.block.access.token.enable=true")
+	need(c.SafeMode.MinDatanodes >= 0,
+		"dfs.namenode.safemode.min.datanodes %d is negative", c.SafeMode.MinDatanodes)
+	need(c.Leases.Soft > 0 && c.Leases.Hard >= c.Leases.Soft,
+		"lease limits: soft %v, hard %v: want 0 < soft <= hard", c.Leases.Soft, c.Leases.Hard)
+	need(c.Durable.CheckpointTxns > 0,
+		"dfs.namenode.checkpoint.txns %d is not positive", c.Durable.CheckpointTxns)
+	need(c.Durable.CheckpointPeriod > 0,
+		"dfs.namenode.checkpoint.period %v is not positive", c.Durable.CheckpointPeriod)
+	need((c.Hosts.Include == "" && c.Hosts.Exclude == "") || c.Hosts.ReadFile != nil,
+		"dfs.hosts: no file reader is configured")
+
+	if uri := files.Defaults.KeyProvider; uri != "" {
 		_, err := kms.BaseURLs(uri)
 		need(err == nil, "%s: %v", kms.PathKey, err)
 	}
-	errs = append(errs, c.Blocks.Validate(), f.Erasure.Validate())
+
+	errs = append(errs, c.Blocks.Validate(), files.Erasure.Validate())
 	if c.Group != nil {
 		errs = append(errs, c.Group.Validate())
 	}

@@ -35,11 +35,16 @@ func (n *NameNode) activeEpoch() uint64 {
 
 // Handshake returns the cluster's identity and settings to a connecting DataNode.
 func (n *NameNode) Handshake(ctx context.Context, req *control.HandshakeRequest) (*control.HandshakeReply, error) {
-	l := n.blocks.LivenessSettings()
+	liveness := n.blocks.LivenessSettings()
 	return &control.HandshakeReply{
-		Cluster: n.cluster, SoftwareVersion: SoftwareVersion,
-		HeartbeatMS: l.Heartbeat.Milliseconds(), ReportMS: n.cfg.ReportInterval.Milliseconds(), Epoch: n.activeEpoch(), Data: n.cfg.dataTransferSecurity(),
-		ClientAddress: n.cfg.ClientAddress, MaxLevel: n.cfg.MaxFeatureLevel,
+		Cluster:         n.cluster,
+		SoftwareVersion: SoftwareVersion,
+		HeartbeatMS:     liveness.Heartbeat.Milliseconds(),
+		ReportMS:        n.cfg.ReportInterval.Milliseconds(),
+		Epoch:           n.activeEpoch(),
+		Data:            n.cfg.dataTransferSecurity(),
+		ClientAddress:   n.cfg.ClientAddress,
+		MaxLevel:        n.cfg.MaxFeatureLevel,
 	}, nil
 }
 
@@ -82,7 +87,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 		return nil, err
 	}
 
-	lists := n.hosts.Load()
+	hostLists := n.hosts.Load()
 	admin, err := n.admitDataNode(node)
 	if err != nil {
 		return nil, err
@@ -101,19 +106,23 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 		IsHadoop:        req.IsHadoop,
 		MaxLevel:        req.MaxLevel,
 		Unsettled:       withholdsEpoch,
-		Incarnation:     cmp.Or(req.Incarnation, rand.Uint64()), // a Hadoop DataNode may have restarted whenever it registers
+		// A Hadoop DataNode may have restarted whenever it registers.
+		Incarnation: cmp.Or(req.Incarnation, rand.Uint64()),
 	})
 	n.nsMu.RUnlock()
-	if n.hosts.Load() != lists { // a concurrent -refreshNodes may have missed this DataNode
+	if n.hosts.Load() != hostLists { // a concurrent -refreshNodes may have missed this DataNode
 		n.refreshAdminStates(n.now())
 	}
 
-	n.log.Info("DataNode registered", "uuid", node.UUID, "ip", node.IP, "port", node.XferPort, "rack", location, "volumes", len(req.Storages))
+	n.log.Info("DataNode registered", "uuid", node.UUID, "ip", node.IP, "port", node.XferPort,
+		"rack", location, "volumes", len(req.Storages))
 	n.leases.recoveries.ResetBackoffs()
 	signalWithoutBlocking(n.active.wake.nodes)
 	n.leaveStartupSafeModeIfReady()
 	return &control.RegisterReply{
-		Node: node, Location: location, Keys: n.blockTokens.Keys(time.Now()),
+		Node:           node,
+		Location:       location,
+		Keys:           n.blockTokens.Keys(time.Now()),
 		WithholdsEpoch: withholdsEpoch,
 	}, nil
 }
@@ -126,8 +135,9 @@ func checkAdvertisedAddress(node dfs.DataNodeID, caller netip.Addr) error {
 		return nil
 	}
 
-	own, _ := net.InterfaceAddrs() // without them, every caller counts as remote
-	if slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), caller.String()+"/") }) {
+	ownAddrs, _ := net.InterfaceAddrs() // without them, every caller counts as remote
+	isCaller := func(a net.Addr) bool { return strings.HasPrefix(a.String(), caller.String()+"/") }
+	if slices.ContainsFunc(ownAddrs, isCaller) {
 		return nil
 	}
 	return dfs.Errorf(dfs.IllegalArgument, "the DataNode on %s advertises the loopback address %s, which no other "+
@@ -139,8 +149,8 @@ func (n *NameNode) resolveRack(node dfs.DataNodeID) string {
 	if n.cfg.Topology == nil {
 		return blockmanager.DefaultRack
 	}
-	if l := n.cfg.Topology(node); l != "" {
-		return l
+	if rack := n.cfg.Topology(node); rack != "" {
+		return rack
 	}
 	return blockmanager.DefaultRack
 }
@@ -148,12 +158,13 @@ func (n *NameNode) resolveRack(node dfs.DataNodeID) string {
 // checkSameCluster returns an error if a DataNode belongs to another cluster or block pool. A new
 // DataNode sends empty IDs and adopts this cluster's.
 func (n *NameNode) checkSameCluster(other dfs.ClusterInfo) error {
-	for _, f := range []struct{ what, theirs, ours string }{
+	for _, id := range []struct{ what, theirs, ours string }{
 		{"cluster", other.ClusterID, n.cluster.ClusterID},
 		{"block pool", other.PoolID, n.cluster.PoolID},
 	} {
-		if f.theirs != "" && f.theirs != f.ours {
-			return dfs.Errorf(dfs.IncorrectVersion, "the DataNode belongs to %s %s, this NameNode to %s", f.what, f.theirs, f.ours)
+		if id.theirs != "" && id.theirs != id.ours {
+			return dfs.Errorf(dfs.IncorrectVersion, "the DataNode belongs to %s %s, this NameNode to %s",
+				id.what, id.theirs, id.ours)
 		}
 	}
 	return nil
@@ -170,7 +181,9 @@ func (n *NameNode) checkBlockPoolID(pool string) error {
 func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest) (*control.HeartbeatReply, error) {
 	now := n.now()
 	if !n.dataNodeProcesses.recordHeartbeat(ctx, req, now) {
-		return &control.HeartbeatReply{Commands: []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}}, nil
+		return &control.HeartbeatReply{
+			Commands: []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}},
+		}, nil
 	}
 
 	lastReport := n.dataNodeProcesses.lastReport(req.UUID) // before any command is decided
@@ -186,19 +199,33 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	if reply.Active {
 		reply.TxID, reply.Epoch = n.ns.LastAppliedTxID(), n.ns.CurrentEpoch().Number
 		reply.LongestParity = n.ns.LongestParity()
-		u := n.ns.Upgrade()
-		reply.Upgrade = &control.UpgradeStatus{StartTime: u.StartTime, Imported: u.Imported, TxID: u.TxID, NextBlock: u.NextBlock}
+		upgrade := n.ns.Upgrade()
+		reply.Upgrade = &control.UpgradeStatus{
+			StartTime: upgrade.StartTime,
+			Imported:  upgrade.Imported,
+			TxID:      upgrade.TxID,
+			NextBlock: upgrade.NextBlock,
+		}
 		reply.Upgrade.Finalized, reply.Upgrade.RolledBack = n.ns.EndedUpgrades()
 	}
 	reply.Level = n.ns.FeatureLevel()
 
-	lost, late := last.unacknowledgedCommands(req, reply.Epoch)
-	sendCommands := reply.Active && !withholdsEpoch && !req.Lifeline && !late && len(lost) == 0
+	unacked, late := last.unacknowledgedCommands(req, reply.Epoch)
+	sendCommands := reply.Active && !withholdsEpoch && !req.Lifeline && !late && len(unacked) == 0
 	commands, err := n.blocks.Heartbeat(now, &blockmanager.Heartbeat{
-		UUID: req.UUID, Storages: req.Storages, Digests: req.Digests, Xceivers: req.Xceivers,
-		CacheCapacity: req.CacheCapacity, CacheUsed: req.CacheUsed, FailedVolumes: len(req.FailedVolumes), Lifeline: !sendCommands,
-		Settled: req.SettledEpoch >= n.ns.CurrentEpoch().Number, SlowPeers: req.SlowPeers, SlowDisks: req.SlowDisks, Observed: req.Observed,
-		Incarnation: req.Incarnation,
+		UUID:          req.UUID,
+		Storages:      req.Storages,
+		Digests:       req.Digests,
+		Xceivers:      req.Xceivers,
+		CacheCapacity: req.CacheCapacity,
+		CacheUsed:     req.CacheUsed,
+		FailedVolumes: len(req.FailedVolumes),
+		Lifeline:      !sendCommands,
+		Settled:       req.SettledEpoch >= n.ns.CurrentEpoch().Number,
+		SlowPeers:     req.SlowPeers,
+		SlowDisks:     req.SlowDisks,
+		Observed:      req.Observed,
+		Incarnation:   req.Incarnation,
 	})
 	n.nsMu.RUnlock()
 	if dfs.Is(err, dfs.UnregisteredDataNode) {
@@ -217,7 +244,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	}
 	if n.fence.MustWithholdEpoch() { // this very heartbeat may have shown the loss
 		*reply = control.HeartbeatReply{Level: reply.Level}
-		commands, lost = nil, nil
+		commands, unacked = nil, nil
 	}
 
 	reply.PeersToProbe, reply.IsIsolated = n.blocks.ListPeersToProbe(req.UUID)
@@ -233,7 +260,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	}
 	reply.Commands = commands
 	if len(commands) == 0 {
-		reply.Commands = lost
+		reply.Commands = unacked
 	}
 	return reply, nil
 }
@@ -251,9 +278,11 @@ func (n *NameNode) SetBalancerBandwidth(c *protocol.Caller, bytesPerSecond int64
 		return err
 	}
 	defer n.endRequest(r)
+
 	if bytesPerSecond < 0 {
 		return dfs.Errorf(dfs.IllegalArgument, "Bandwidth should be a positive integer, not %d", bytesPerSecond)
 	}
+
 	n.blocks.SetBalancerBandwidth(bytesPerSecond)
 	r.addAuditEntry(nil, "setBalancerBandwidth", "", "", nil)
 	return nil
@@ -264,7 +293,9 @@ func (n *NameNode) SetBalancerBandwidth(c *protocol.Caller, bytesPerSecond int64
 const reportBatchSize = 1000
 
 // BlockReport processes the full block report of one storage, or one part of it, in batches.
-func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequest) (*control.BlockReportReply, error) {
+func (n *NameNode) BlockReport(
+	ctx context.Context, req *control.BlockReportRequest,
+) (*control.BlockReportReply, error) {
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return nil, err
 	}
@@ -272,15 +303,22 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	read := n.beginLongRead(ctx, blockReportUser)
 	defer read.end()
 	now := n.now()
-	part := blockmanager.ReportPart{Node: req.UUID, Storage: req.Storage, ID: req.ReportID, Part: req.Part, Parts: req.Parts, Request: req.Request}
-	locked := func(fn func() error) error { return n.applyReport(req.UUID, req.Order, fn) }
-	if err := locked(func() error { return n.blocks.BeginFullReportPart(part) }); err != nil {
+	part := blockmanager.ReportPart{
+		Node:    req.UUID,
+		Storage: req.Storage,
+		ID:      req.ReportID,
+		Part:    req.Part,
+		Parts:   req.Parts,
+		Request: req.Request,
+	}
+	applyInOrder := func(fn func() error) error { return n.applyReport(req.UUID, req.Order, fn) }
+	if err := applyInOrder(func() error { return n.blocks.BeginFullReportPart(part) }); err != nil {
 		return n.newBlockReportResponse(err)
 	}
 
 	batch := make([]protocol.Replica, 0, min(req.Count, batchsize.Limit(reportBatchSize)))
 	flush := func() error {
-		err := locked(func() error { return n.blocks.ProcessFullReportBatch(now, part, batch) })
+		err := applyInOrder(func() error { return n.blocks.ProcessFullReportBatch(now, part, batch) })
 		batch = batch[:0]
 		return err
 	}
@@ -299,7 +337,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	}
 
 	var complete bool
-	err = locked(func() (err error) {
+	err = applyInOrder(func() (err error) {
 		complete, err = n.blocks.EndFullReportPart(now, part)
 		return err
 	})
@@ -324,7 +362,9 @@ func (n *NameNode) applyReport(uuid string, order blockreport.Order, apply func(
 // unregistered DataNode gets a register command.
 func (n *NameNode) newBlockReportResponse(err error) (*control.BlockReportReply, error) {
 	if dfs.Is(err, dfs.UnregisteredDataNode) {
-		return &control.BlockReportReply{Commands: []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}}, nil
+		return &control.BlockReportReply{
+			Commands: []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}},
+		}, nil
 	}
 	return &control.BlockReportReply{}, err
 }
@@ -334,9 +374,10 @@ func (n *NameNode) IncrementalReport(ctx context.Context, req *control.Increment
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return err
 	}
-	for _, e := range req.Events {
-		if e.Kind == protocol.EventCorrupt {
-			n.log.Warn("replica reported as corrupt", "block", e.Block.String(), "uuid", req.UUID, "storage", e.Storage)
+	for _, event := range req.Events {
+		if event.Kind == protocol.EventCorrupt {
+			n.log.Warn("replica reported as corrupt",
+				"block", event.Block.String(), "uuid", req.UUID, "storage", event.Storage)
 		}
 	}
 
@@ -354,7 +395,9 @@ func (n *NameNode) IncrementalReport(ctx context.Context, req *control.Increment
 }
 
 // ReportQuarantine processes a report of quarantined replicas, and says what each is needed for.
-func (n *NameNode) ReportQuarantine(_ context.Context, req *control.QuarantineRequest) (*control.QuarantineReply, error) {
+func (n *NameNode) ReportQuarantine(
+	_ context.Context, req *control.QuarantineRequest,
+) (*control.QuarantineReply, error) {
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return nil, err
 	}
@@ -362,21 +405,25 @@ func (n *NameNode) ReportQuarantine(_ context.Context, req *control.QuarantineRe
 		return nil, dfs.Errorf(dfs.IllegalArgument, "a report of %d quarantined replicas exceeds the limit of %d",
 			len(req.Replicas), control.MaxQuarantineReport)
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	needs, err := n.blocks.ProcessQuarantineReport(n.now(), req.UUID, req.Replicas)
 	if err != nil {
 		return nil, err
 	}
+
 	upgrade := n.ns.Upgrade()
-	for i, r := range req.Replicas {
+	for i, replica := range req.Replicas {
 		isNeeded := needs[i] == dfs.NeedLonger || needs[i] == dfs.NeedMissing
-		if !isNeeded && upgrade.InProgress() && r.Block.ID.SequenceNumber() < upgrade.NextBlock {
+		if !isNeeded && upgrade.InProgress() && replica.Block.ID.SequenceNumber() < upgrade.NextBlock {
 			needs[i] = dfs.NeedUnknown // a rollback may bring the need back
 		}
 	}
+
 	reply := &control.QuarantineReply{Needs: needs}
-	if epoch := n.ns.CurrentEpoch().Number; n.active.checkAcceptsMutations() == nil && n.fence.IsOwnEpoch(epoch) {
+	epoch := n.ns.CurrentEpoch().Number
+	if n.active.checkAcceptsMutations() == nil && n.fence.IsOwnEpoch(epoch) {
 		reply.Epoch = epoch
 	}
 	return reply, nil
@@ -392,22 +439,24 @@ func (n *NameNode) BadBlocks(ctx context.Context, req *control.BadBlocksRequest)
 
 func (n *NameNode) processBadBlocksLocked(req *control.BadBlocksRequest) {
 	now := n.now()
-	for _, b := range req.Blocks {
-		for i, node := range b.Nodes {
+	for _, bad := range req.Blocks {
+		for i, node := range bad.Nodes {
 			storage := ""
-			if i < len(b.Storages) {
-				storage = b.Storages[i]
+			if i < len(bad.Storages) {
+				storage = bad.Storages[i]
 			}
-			n.log.Warn("replica reported as corrupt", "block", b.Block.String(), "datanode", node.IP, "storage", storage)
+			n.log.Warn("replica reported as corrupt",
+				"block", bad.Block.String(), "datanode", node.IP, "storage", storage)
+
 			// Don't trust reports from Hadoop DataNodes, which send no Reporter: a client can make
 			// them copy from a source that sends corrupt data.
 			if req.Reporter != "" {
-				n.blocks.MarkReplicaCorrupt(now, b.Block, node.UUID, storage, b.Refuted)
+				n.blocks.MarkReplicaCorrupt(now, bad.Block, node.UUID, storage, bad.Refuted)
 			}
-			if req.Reporter != node.UUID && !b.Refuted {
+			if req.Reporter != node.UUID && !bad.Refuted {
 				// The corruption could have happened in transit, so have the DataNode verify its
 				// replica.
-				n.blocks.ReportSuspectReplica(now, b.Block, node.UUID, true)
+				n.blocks.ReportSuspectReplica(now, bad.Block, node.UUID, true)
 			}
 		}
 	}

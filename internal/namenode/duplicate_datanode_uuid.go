@@ -66,7 +66,9 @@ const duplicateWarningTTL = 10 * time.Minute
 // rejectDuplicateUUID rejects a second process with a DataNode's UUID while the first is alive. A
 // restarted DataNode is accepted if it has the same address, if its old connection is closed, or if
 // the old process has missed two heartbeats. It also rejects a registration that arrives late.
-func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *control.RegisterRequest, now time.Time) error {
+func (p *datanodeProcessTracker) rejectDuplicateUUID(
+	ctx context.Context, req *control.RegisterRequest, now time.Time,
+) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -80,39 +82,44 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 		if !isSameProcess {
 			p.current[uuid] = &datanodeProcess{id: req.Process}
 		}
-		maps.DeleteFunc(p.duplicates, func(other string, r duplicateProcess) bool {
-			return other != uuid && r.transferAddr == req.Node.TransferAddr() // it has a UUID of its own now
+
+		// A process that was refused at this address has a UUID of its own now.
+		maps.DeleteFunc(p.duplicates, func(other string, refused duplicateProcess) bool {
+			return other != uuid && refused.transferAddr == req.Node.TransferAddr()
 		})
 
-		s := p.current[uuid]
-		s.addr, s.lastHeartbeat = addr, now
-		p.watchConnectionLocked(ctx, uuid, s)
+		process := p.current[uuid]
+		process.addr, process.lastHeartbeat = addr, now
+		p.watchConnectionLocked(ctx, uuid, process)
 
-		s.reportMu.Lock()
-		defer s.reportMu.Unlock()
-		return s.admitted.AdmitRegistration(blockreport.Order{Process: req.Process, Number: req.Number})
+		process.reportMu.Lock()
+		defer process.reportMu.Unlock()
+		return process.admitted.AdmitRegistration(blockreport.Order{Process: req.Process, Number: req.Number})
 	}
 
-	r, known := p.duplicates[uuid]
-	if !known || r.addr != addr {
-		r = duplicateProcess{addr: addr, currentAddr: old.addr, transferAddr: req.Node.TransferAddr(), firstRefused: now}
-		p.log.Error("two DataNode processes have the same UUID; refusing the second one", "first", old.addr, "second", addr)
+	refused, known := p.duplicates[uuid]
+	if !known || refused.addr != addr {
+		refused = duplicateProcess{
+			addr:         addr,
+			currentAddr:  old.addr,
+			transferAddr: req.Node.TransferAddr(),
+			firstRefused: now,
+		}
+		p.log.Error("two DataNode processes have the same UUID; refusing the second one",
+			"first", old.addr, "second", addr)
 	}
-	r.lastRefused = now
-	p.duplicates[uuid] = r
+	refused.lastRefused = now
+	p.duplicates[uuid] = refused
 
 	kind := dfs.Fenced // retriable, since the process that holds the UUID might have just died
-	if old.lastHeartbeat.After(r.firstRefused) {
+	if old.lastHeartbeat.After(refused.firstRefused) {
 		kind = dfs.DisallowedDataNode
 	}
-	return dfs.Errorf(
-		kind,
+	return dfs.Errorf(kind,
 		"DataNode %s is alive at %s: two processes have the same UUID; either may run on a copy of the "+
 			"other's directories. Give the copy new, empty ones, but keep the old ones until fs fsck / "+
 			"is clean: they may hold the only replicas of some files",
-		uuid,
-		old.addr,
-	)
+		uuid, old.addr)
 }
 
 func (p *datanodeProcess) isDisconnected() bool {
@@ -125,30 +132,37 @@ func (p *datanodeProcess) isDisconnected() bool {
 }
 
 // recordHeartbeat notes a heartbeat, or returns false if another process has taken over the UUID.
-func (p *datanodeProcessTracker) recordHeartbeat(ctx context.Context, req *control.HeartbeatRequest, now time.Time) bool {
+func (p *datanodeProcessTracker) recordHeartbeat(
+	ctx context.Context, req *control.HeartbeatRequest, now time.Time,
+) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.current[req.UUID]
-	if s == nil {
+
+	process := p.current[req.UUID]
+	if process == nil {
 		return true
 	}
-	if req.Process != 0 && s.id != req.Process {
+	if req.Process != 0 && process.id != req.Process {
 		return false
 	}
-	s.lastHeartbeat = now
+
+	process.lastHeartbeat = now
 	if !req.Lifeline { // Hadoop's lifelines have a connection of their own, which closes when idle
-		p.watchConnectionLocked(ctx, req.UUID, s)
+		p.watchConnectionLocked(ctx, req.UUID, process)
 	}
 	return true
 }
 
-// watchConnectionLocked makes the connection of a call that of the process s. The call's ctx ends
-// when the connection closes.
-func (p *datanodeProcessTracker) watchConnectionLocked(ctx context.Context, uuid string, s *datanodeProcess) {
-	if s.disconnected == ctx.Done() {
+// watchConnectionLocked records that process uses the connection of the current call, and reports
+// when that connection closes, which ends ctx. It requires p.mu.
+func (p *datanodeProcessTracker) watchConnectionLocked(
+	ctx context.Context, uuid string, process *datanodeProcess,
+) {
+	if process.disconnected == ctx.Done() {
 		return
 	}
-	s.disconnected = ctx.Done()
+
+	process.disconnected = ctx.Done()
 	p.recordConnection(uuid, planner.Connected)
 	context.AfterFunc(ctx, func() {
 		p.mu.Lock()
@@ -163,8 +177,8 @@ func (p *datanodeProcessTracker) watchConnectionLocked(ctx context.Context, uuid
 func (p *datanodeProcessTracker) recordShutdown(req *control.ShutdownReport) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s := p.current[req.UUID]; s != nil && s.id == req.Process {
-		p.log.Info("DataNode is shutting down", "datanode", s.addr)
+	if process := p.current[req.UUID]; process != nil && process.id == req.Process {
+		p.log.Info("DataNode is shutting down", "datanode", process.addr)
 		p.recordConnection(req.UUID, planner.ShutDown)
 	}
 }
@@ -177,14 +191,17 @@ func (p *datanodeProcessTracker) lookupProcess(uuid string) *datanodeProcess {
 
 // applyReportInOrder calls apply, unless the report is from a former process of the DataNode, or a
 // later report or registration has arrived.
-func (p *datanodeProcessTracker) applyReportInOrder(uuid string, order blockreport.Order, apply func() error) error {
-	s := p.lookupProcess(uuid)
-	if s == nil || order.Process == 0 {
+func (p *datanodeProcessTracker) applyReportInOrder(
+	uuid string, order blockreport.Order, apply func() error,
+) error {
+	process := p.lookupProcess(uuid)
+	if process == nil || order.Process == 0 {
 		return apply()
 	}
-	s.reportMu.Lock()
-	defer s.reportMu.Unlock()
-	if err := s.admitted.AdmitReport(order); err != nil {
+
+	process.reportMu.Lock()
+	defer process.reportMu.Unlock()
+	if err := process.admitted.AdmitReport(order); err != nil {
 		return err
 	}
 	return apply()
@@ -192,22 +209,24 @@ func (p *datanodeProcessTracker) applyReportInOrder(uuid string, order blockrepo
 
 // lastReport returns the number of a DataNode's last report that has been applied, or 0.
 func (p *datanodeProcessTracker) lastReport(uuid string) uint64 {
-	s := p.lookupProcess(uuid)
-	if s == nil {
+	process := p.lookupProcess(uuid)
+	if process == nil {
 		return 0
 	}
-	s.reportMu.Lock()
-	defer s.reportMu.Unlock()
-	return s.admitted.Number
+	process.reportMu.Lock()
+	defer process.reportMu.Unlock()
+	return process.admitted.Number
 }
 
 // duplicateUUIDWarnings returns a warning for each recently rejected process.
 func (p *datanodeProcessTracker) duplicateUUIDWarnings(now time.Time) (list []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, r := range p.duplicates {
-		if now.Sub(r.lastRefused) < duplicateWarningTTL {
-			list = append(list, fmt.Sprintf("two DataNode processes have the same UUID: %s is registered, %s is refused", r.currentAddr, r.addr))
+	for _, refused := range p.duplicates {
+		if now.Sub(refused.lastRefused) < duplicateWarningTTL {
+			list = append(list, fmt.Sprintf(
+				"two DataNode processes have the same UUID: %s is registered, %s is refused",
+				refused.currentAddr, refused.addr))
 		}
 	}
 	return list

@@ -23,7 +23,9 @@ func Format(fs vfs.FS, dirs []string, clusterID string, force bool) (dfs.Cluster
 
 // FormatWithCallback is like Format, but also formats editsDirs and calls beforeCommit just before
 // the final step. If interrupted before that step, it can be repeated without force.
-func FormatWithCallback(fs vfs.FS, nameDirs, editsDirs []string, clusterID string, force bool, beforeCommit func(dfs.ClusterInfo)) (dfs.ClusterInfo, error) {
+func FormatWithCallback(
+	fs vfs.FS, nameDirs, editsDirs []string, clusterID string, force bool, beforeCommit func(dfs.ClusterInfo),
+) (dfs.ClusterInfo, error) {
 	return format(fs, nameDirs, editsDirs, clusterID, feature.Latest, force, beforeCommit)
 }
 
@@ -32,15 +34,19 @@ func FormatAtLevel(fs vfs.FS, dirs []string, level feature.Level) (dfs.ClusterIn
 	return format(fs, dirs, nil, "", level, false, func(dfs.ClusterInfo) {})
 }
 
-func format(fs vfs.FS, nameDirs, editsDirs []string, clusterID string, level feature.Level, force bool,
-	beforeCommit func(dfs.ClusterInfo)) (dfs.ClusterInfo, error) {
+func format(
+	fs vfs.FS, nameDirs, editsDirs []string, clusterID string, level feature.Level, force bool,
+	beforeCommit func(dfs.ClusterInfo),
+) (dfs.ClusterInfo, error) {
 	cluster := NewClusterIdentity(clusterID, time.Now())
 	if strings.ContainsAny(clusterID, " \t/\\=") {
-		return cluster, fmt.Errorf("namenode: cluster id %q contains a space, slash, backslash or equals sign", clusterID)
+		return cluster, fmt.Errorf(
+			"namenode: cluster id %q contains a space, slash, backslash or equals sign", clusterID)
 	}
 
 	state := newInitialState(cluster, level)
-	return cluster, journal.FormatWithCallback(fs, nameDirs, editsDirs, cluster, state, force, func() { beforeCommit(cluster) })
+	notify := func() { beforeCommit(cluster) }
+	return cluster, journal.FormatWithCallback(fs, nameDirs, editsDirs, cluster, state, force, notify)
 }
 
 // InitialState returns the empty namespace that Format saves as a cluster's first fsimage.
@@ -59,7 +65,9 @@ func newInitialState(cluster dfs.ClusterInfo, level feature.Level) journal.Snaps
 
 // FormatWithState initializes empty name directories with an existing cluster's namespace. The edit
 // log continues after the namespace's last transaction.
-func FormatWithState(fs vfs.FS, nameDirs, editsDirs []string, cluster dfs.ClusterInfo, state *namespace.State) error {
+func FormatWithState(
+	fs vfs.FS, nameDirs, editsDirs []string, cluster dfs.ClusterInfo, state *namespace.State,
+) error {
 	view := &privateCheckpointView{state.NewCheckpointView(), state}
 	return journal.FormatAtTxID(fs, nameDirs, editsDirs, cluster, view, state.LastAppliedTxID())
 }
@@ -76,22 +84,20 @@ func (v *privateCheckpointView) Release() { v.state.ReleaseCheckpointView(v.Chec
 // NewClusterIdentity generates a cluster's IDs. An empty clusterID generates a random one. The
 // block pool ID has HDFS's form BP-<random>-<address>-<ms>, which tools split at the dashes.
 func NewClusterIdentity(clusterID string, now time.Time) dfs.ClusterInfo {
-	var r [24]byte
-	rand.Read(r[:]) // crypto/rand.Read never returns an error
+	var random [24]byte
+	rand.Read(random[:]) // crypto/rand.Read never returns an error
+
 	if clusterID == "" {
-		u := r[:16]
-		u[6], u[8] = u[6]&0x0f|0x40, u[8]&0x3f|0x80
-		clusterID = fmt.Sprintf("CID-%x-%x-%x-%x-%x", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
+		uuid := random[:16]
+		uuid[6] = uuid[6]&0x0f | 0x40 // version 4
+		uuid[8] = uuid[8]&0x3f | 0x80 // the variant of RFC 4122
+		clusterID = fmt.Sprintf("CID-%x-%x-%x-%x-%x", uuid[:4], uuid[4:6], uuid[6:8], uuid[8:10], uuid[10:])
 	}
+
+	poolNumber := binary.BigEndian.Uint32(random[16:20]) & 0x7fffffff
 	return dfs.ClusterInfo{
-		ClusterID: clusterID,
-		PoolID: "BP-" + strconv.FormatUint(
-			uint64(binary.BigEndian.Uint32(r[16:20])&0x7fffffff),
-			10,
-		) + "-127.0.0.1-" + strconv.FormatInt(
-			now.UnixMilli(),
-			10,
-		),
-		NamespaceID: binary.BigEndian.Uint32(r[20:24]) & 0x7fffffff,
+		ClusterID:   clusterID,
+		PoolID:      fmt.Sprintf("BP-%d-127.0.0.1-%d", poolNumber, now.UnixMilli()),
+		NamespaceID: binary.BigEndian.Uint32(random[20:24]) & 0x7fffffff,
 	}
 }
