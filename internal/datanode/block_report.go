@@ -57,6 +57,7 @@ func (s *session) queueCommandResult(id uint64, err error) {
 	if id == 0 {
 		return
 	}
+
 	result := protocol.CommandResult{ID: id}
 	if err != nil {
 		text := err.Error()
@@ -70,7 +71,9 @@ func (s *session) queueParityResult(result *protocol.ReconstructionResult) {
 }
 
 func (s *session) queueBadBlockReport(b protocol.BadBlock) {
-	s.updateReports(func(r *blockreport.Session) { r.AddSuspect(blockreport.Suspect{BadBlock: b, Found: time.Now()}) })
+	s.updateReports(func(r *blockreport.Session) {
+		r.AddSuspect(blockreport.Suspect{BadBlock: b, Found: time.Now()})
+	})
 }
 
 var errOutdatedDeletion = errors.New("a replica has changed since its deletion was decided")
@@ -87,34 +90,38 @@ func (s *session) refusesDeletion(id dfs.BlockID, lastReport uint64) (refuses bo
 // reportLoop sends reports until the DataNode stops.
 func (s *session) reportLoop() {
 	ctx := s.dn.ctx
-	next := time.NewTimer(time.Hour)
-	defer next.Stop()
-	failed := 0 // number of consecutive failed reports
+	fullReportTimer := time.NewTimer(time.Hour)
+	defer fullReportTimer.Stop()
+	failures := 0 // number of consecutive failed reports
 	delays := backoff.New(100*time.Millisecond, 3200*time.Millisecond)
+
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.reportNow:
-		case <-next.C:
+		case <-fullReportTimer.C:
 			s.requestFullReport()
 		}
+
 		for s.isRegistered() && ctx.Err() == nil {
-			more, err := s.sendNextReport(ctx, next)
+			more, err := s.sendNextReport(ctx, fullReportTimer)
 			if err != nil {
 				if dfs.ErrorKind(err) == dfs.UnregisteredDataNode {
 					s.unregister()
 					signalWithoutBlocking(s.heartbeatNow)
 				} else if ctx.Err() == nil {
-					if failed == 0 {
-						s.dn.cfg.Log.Warn("block report failed; retrying until the NameNode accepts it", "namenode", s.addr, "err", err)
+					if failures == 0 {
+						s.dn.cfg.Log.Warn("block report failed; retrying until the NameNode accepts it",
+							"namenode", s.addr, "err", err)
 					}
 					_ = backoff.Sleep(ctx, max(s.nn.TimeUntilRedial(), delays.NextBackOff()))
-					failed++
+					failures++
 				}
 				continue
 			}
-			failed = 0
+
+			failures = 0
 			delays.Reset()
 			if !more {
 				break
@@ -135,10 +142,11 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	s.reportStart = begun
 	order := blockreport.Order{Process: s.dn.state.fence.processID, Number: s.dn.lastReport.Add(1)}
 	s.mu.Unlock()
-	uuid, pool := s.dn.ID().UUID, s.dn.state.cluster.PoolID
+
+	uuid, poolID := s.dn.ID().UUID, s.dn.state.cluster.PoolID
 	switch report.Kind {
 	case blockreport.Full:
-		head := control.BlockReportRequest{UUID: uuid, PoolID: pool, Order: order, Request: report.Request}
+		head := control.BlockReportRequest{UUID: uuid, PoolID: poolID, Order: order, Request: report.Request}
 		if err = s.sendFullBlockReport(ctx, head); err == nil {
 			s.dn.counters.Times.FullReports.Add(1, time.Since(begun))
 			// The jitter spreads out the reports of DataNodes that have started together.
@@ -147,16 +155,28 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 		}
 	case blockreport.Incremental:
 		events := report.BuildEvents(s.dn.lookupReportedReplica)
-		err = s.nn.IncrementalReport(ctx, &control.IncrementalRequest{UUID: uuid, PoolID: pool, Events: events, Results: report.Results, Order: order})
+		err = s.nn.IncrementalReport(ctx, &control.IncrementalRequest{
+			UUID:    uuid,
+			PoolID:  poolID,
+			Events:  events,
+			Results: report.Results,
+			Order:   order,
+		})
 		s.dn.counters.Times.Events.Add(1, time.Since(begun))
 	case blockreport.BadBlocks:
-		err = s.nn.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: uuid, Blocks: s.dropOldSuspects(report.Suspects), Order: order})
+		err = s.nn.BadBlocks(ctx, &control.BadBlocksRequest{
+			Reporter: uuid,
+			Blocks:   s.dropOldSuspects(report.Suspects),
+			Order:    order,
+		})
 	case blockreport.Parity:
 		err = s.sendParityResult(ctx, report.ParityResult)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.reportStart = (time.Time{}); err == nil {
+	s.reportStart = time.Time{}
+	if err == nil {
 		s.reports.Acknowledge(report, order.Number)
 	}
 	return true, err
@@ -177,16 +197,17 @@ func (s *session) dropOldSuspects(suspects []blockreport.Suspect) (remaining []p
 	s.mu.Lock()
 	isActive, maxAge := s.epoch != 0, s.heartbeatInterval
 	s.mu.Unlock()
-	for _, b := range suspects {
-		if isActive || time.Since(b.Found) <= maxAge {
-			remaining = append(remaining, b.BadBlock)
+
+	for _, suspect := range suspects {
+		if isActive || time.Since(suspect.Found) <= maxAge {
+			remaining = append(remaining, suspect.BadBlock)
 		}
 	}
 	return remaining
 }
 
-// sendParityResult sends the result of an encoding or a reconstruction. A rejection is no error: the
-// NameNode has restarted since it issued the command, and will schedule a new one.
+// sendParityResult sends the result of an encoding or a reconstruction. A rejection is no error:
+// the NameNode has restarted since it issued the command, and will schedule a new one.
 func (s *session) sendParityResult(ctx context.Context, result *protocol.ReconstructionResult) error {
 	err := s.nn.ReportParityResult(ctx, result)
 	switch dfs.ErrorKind(err) {
@@ -194,7 +215,8 @@ func (s *session) sendParityResult(ctx context.Context, result *protocol.Reconst
 		return err
 	}
 	if err != nil {
-		s.dn.cfg.Log.Info("the NameNode rejected a parity block", "namenode", s.addr, "block", result.Block.String(), "err", err)
+		s.dn.cfg.Log.Info("the NameNode rejected a parity block",
+			"namenode", s.addr, "block", result.Block.String(), "err", err)
 	}
 	return nil
 }
@@ -206,15 +228,16 @@ func (s *session) sendFullBlockReport(ctx context.Context, head control.BlockRep
 	if _, err := s.reportQuarantinedReplicas(ctx, s.dn.state.store.QuarantinedReplicas()); err != nil {
 		return err
 	}
+
 	head.ReportID = rand.Uint64()
 	volumes, _ := s.dn.checkVolumes() // a failed volume is skipped, and reported once it recovers
-	for _, v := range volumes {
-		if v.Err != nil {
+	for _, volume := range volumes {
+		if volume.Err != nil {
 			continue
 		}
-		head.Storage = v.Storage
+		head.Storage = volume.Storage
 		if err := s.sendVolumeBlockReport(ctx, head); err != nil {
-			return fmt.Errorf("full block report of %s: %w", v.Storage, err)
+			return fmt.Errorf("full block report of %s: %w", volume.Storage, err)
 		}
 	}
 	return nil
@@ -226,16 +249,19 @@ func (s *session) sendVolumeBlockReport(ctx context.Context, head control.BlockR
 	replicas := s.dn.state.store.Replicas(head.Storage)
 	partSize := int(s.dn.reportPartSize.Load())
 	parts := max(1, (len(replicas)+partSize-1)/partSize)
+
 	var buf []byte
 	for part := range parts {
 		batch := replicas[part*partSize : min(len(replicas), (part+1)*partSize)]
 		buf = encodeReplicasForBlockReport(buf[:0], batch)
 		req := head
-		req.Part, req.Parts, req.Count, req.Blocks = part, parts, len(batch), buf
+		req.Part, req.Parts = part, parts
+		req.Count, req.Blocks = len(batch), buf
 		reply, err := s.nn.BlockReport(ctx, &req)
 		if err != nil {
 			return err
 		}
+
 		if !s.isRegistered() {
 			return dfs.Errorf(dfs.UnregisteredDataNode, "NameNode %s is no longer served", s.addr)
 		}
@@ -263,11 +289,13 @@ func encodeReplicasForBlockReport(dst []byte, replicas []blockstore.Replica) []b
 // or deletions are behind: the digests would differ, and a full block report would add to the load.
 func (s *session) encodeReplicaDigests(storages []dfs.StorageReport) []byte {
 	s.mu.Lock()
-	behind := s.reports.HasBacklog() || !s.reportStart.IsZero() && time.Since(s.reportStart) > s.heartbeatInterval
+	isBehind := s.reports.HasBacklog() ||
+		(!s.reportStart.IsZero() && time.Since(s.reportStart) > s.heartbeatInterval)
 	s.mu.Unlock()
-	if behind || !s.dn.state.deletions.isIdle() {
+	if isBehind || !s.dn.state.deletions.isIdle() {
 		return nil
 	}
+
 	digests := make([]byte, 0, len(storages)*replicadigest.Size)
 	for _, storage := range storages {
 		digests = s.dn.state.store.AppendReplicaDigest(digests, storage.UUID)

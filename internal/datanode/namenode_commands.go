@@ -17,64 +17,70 @@ import (
 // executeCommand runs a command from the active NameNode in the background, unless Close has begun.
 // It must not delay the next heartbeat, or the NameNode would declare the DataNode dead. Commands
 // for another block pool are ignored.
-func (dn *DataNode) executeCommand(s *session, epoch uint64, c protocol.Command) {
-	if c.PoolID != "" && c.PoolID != dn.state.cluster.PoolID {
-		dn.cfg.Log.Warn("command for another block pool", "pool", c.PoolID, "kind", c.Kind)
+func (dn *DataNode) executeCommand(s *session, epoch uint64, cmd protocol.Command) {
+	if cmd.PoolID != "" && cmd.PoolID != dn.state.cluster.PoolID {
+		dn.cfg.Log.Warn("command for another block pool", "pool", cmd.PoolID, "kind", cmd.Kind)
 		return
 	}
+
 	var refusal error
-	if c.Kind == protocol.CmdInvalidate { // so that OnCommand sees only the deletions that may happen
-		allowed := slices.DeleteFunc(slices.Clone(c.Blocks), func(b dfs.Block) bool { return s.refusesDeletion(b.ID, c.LastReport) })
-		if len(allowed) < len(c.Blocks) {
-			c.Blocks, refusal = allowed, errOutdatedDeletion
+	if cmd.Kind == protocol.CmdInvalidate {
+		// Drop the outdated deletions now, so that OnCommand sees only those that may happen.
+		isRefused := func(b dfs.Block) bool { return s.refusesDeletion(b.ID, cmd.LastReport) }
+		allowed := slices.DeleteFunc(slices.Clone(cmd.Blocks), isRefused)
+		if len(allowed) < len(cmd.Blocks) {
+			cmd.Blocks, refusal = allowed, errOutdatedDeletion
 		}
 	}
-	dn.cfg.OnCommand(epoch, c)
+
+	dn.cfg.OnCommand(epoch, cmd)
 	dn.counters.Commands.Add(1)
-	finish := func(err error) { s.queueCommandResult(c.ID, err) }
-	switch c.Kind {
+
+	finish := func(err error) { s.queueCommandResult(cmd.ID, err) }
+	switch cmd.Kind {
 	case protocol.CmdTransfer:
-		dn.startRepair(s, c, func() error { return dn.transferReplicaToTargets(c, dn.transferThrottle) })
+		dn.startRepair(s, cmd, func() error { return dn.transferReplicaToTargets(cmd, dn.transferThrottle) })
 	case protocol.CmdMove:
-		dn.startRepair(s, c, func() error { return dn.executeMoveReplicaCommand(c) })
+		dn.startRepair(s, cmd, func() error { return dn.executeMoveReplicaCommand(cmd) })
 	case protocol.CmdInvalidate:
 		end := dn.state.deletions.beginCommand()
 		dn.tasks.trySpawn(func() {
 			defer end()
-			finish(cmp.Or(dn.invalidateReplicas(s, c), refusal))
+			finish(cmp.Or(dn.invalidateReplicas(s, cmd), refusal))
 		})
 	case protocol.CmdVerify:
 		dn.tasks.trySpawn(func() {
-			dn.verifyReplicas(c.Blocks)
+			dn.verifyReplicas(cmd.Blocks)
 			finish(nil)
 		})
 	case protocol.CmdMarkCorrupt:
 		// Mark the replica now, before a later command can replace it.
-		dn.state.store.MarkCorrupt(c.Block)
+		dn.state.store.MarkCorrupt(cmd.Block)
 		finish(nil)
 	case protocol.CmdRecover:
-		dn.tasks.trySpawn(func() { finish(dn.recoverBlock(s, c)) })
+		dn.tasks.trySpawn(func() { finish(dn.recoverBlock(s, cmd)) })
 	case protocol.CmdReconstruct:
-		dn.parity.SubmitReconstructCommand(c, func(r *protocol.ReconstructionResult) {
-			if s.queueParityResult(r); r.Err == "" {
+		dn.parity.SubmitReconstructCommand(cmd, func(result *protocol.ReconstructionResult) {
+			s.queueParityResult(result)
+			if result.Err == "" {
 				s.askForMoreRepairs()
 			}
 		})
 	case protocol.CmdVerifyDigest:
-		dn.parity.VerifyDigest(c, s.queueParityResult)
+		dn.parity.VerifyDigest(cmd, s.queueParityResult)
 	case protocol.CmdScrubGroup:
-		dn.parity.SubmitScrub(c, finish)
+		dn.parity.SubmitScrub(cmd, finish)
 	case protocol.CmdBandwidth:
-		if c.Value > 0 { // as in HDFS, a bandwidth of 0 changes nothing
-			dn.moves.limit.Set(c.Value)
+		if cmd.Value > 0 { // as in HDFS, a bandwidth of 0 changes nothing
+			dn.moves.limit.Set(cmd.Value)
 		}
 		finish(nil)
 	case protocol.CmdShutdown:
 		dn.stopWithError(ErrShutdown)
 	case protocol.CmdNone:
 	default:
-		dn.cfg.Log.Warn("unknown command", "kind", c.Kind)
-		finish(fmt.Errorf("unknown command %d", c.Kind))
+		dn.cfg.Log.Warn("unknown command", "kind", cmd.Kind)
+		finish(fmt.Errorf("unknown command %d", cmd.Kind))
 	}
 }
 
@@ -82,12 +88,12 @@ const (
 	// maxRunningRepairs is the number of transfers and moves that run at a time. The NameNode may
 	// send many more, if their blocks are small. They wait, so that the disks also serve clients.
 	maxRunningRepairs = 8
-	// maxRepairWait is how long they wait at most, because the running ones may be stuck.
+	// maxRepairWait is how long the others wait at most, because the running ones may be stuck.
 	maxRepairWait = 10 * time.Second
 )
 
 // startRepair runs a transfer or a move in the background, and reports its result.
-func (dn *DataNode) startRepair(s *session, c protocol.Command, run func() error) {
+func (dn *DataNode) startRepair(s *session, cmd protocol.Command, run func() error) {
 	dn.tasks.trySpawn(func() {
 		select {
 		case dn.repairSlots <- struct{}{}:
@@ -96,8 +102,10 @@ func (dn *DataNode) startRepair(s *session, c protocol.Command, run func() error
 		case <-dn.ctx.Done():
 			return
 		}
+
 		err := run()
-		if s.queueCommandResult(c.ID, err); err == nil {
+		s.queueCommandResult(cmd.ID, err)
+		if err == nil {
 			s.askForMoreRepairs()
 		}
 	})
@@ -116,12 +124,12 @@ func (dn *DataNode) reportUndeletedReplica(kept blockstore.Replica, b dfs.Block)
 
 // invalidateReplicas deletes replicas on the NameNode's command and reports them as deleted. It
 // returns an error if any of them remains.
-func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure error) {
-	for _, b := range c.Blocks {
+func (dn *DataNode) invalidateReplicas(s *session, cmd protocol.Command) (failure error) {
+	for _, b := range cmd.Blocks {
 		if err := dn.ctx.Err(); err != nil {
 			return err
 		}
-		deleted, err := dn.invalidateReplica(s, b, c.LastReport)
+		deleted, err := dn.invalidateReplica(s, b, cmd.LastReport)
 		if !deleted {
 			dn.cfg.OnRefusal(b.ID)
 		}
@@ -138,24 +146,27 @@ func (dn *DataNode) invalidateReplica(s *session, b dfs.Block, lastReport uint64
 	if s.refusesDeletion(b.ID, lastReport) { // the earlier deletions may have taken long
 		return false, errOutdatedDeletion
 	}
-	d := dn.state.store.Invalidate(b)
-	if d.Replica.Storage == "" {
-		// The NameNode must stop counting it. If it returns with a volume, a full report shows it.
+
+	deletion := dn.state.store.Invalidate(b)
+	if deletion.Replica.Storage == "" {
+		// The NameNode must stop counting the replica. If the replica returns with a volume, a full
+		// block report shows it.
 		dn.reportReplicaEvent(protocol.EventDeleted, b, "")
 		return false, nil
 	}
-	if d.Err != nil && !errors.Is(d.Err, vfs.ErrStalled) {
-		dn.cfg.Log.Warn("cannot delete replica", "block", b.String(), "err", d.Err)
+
+	if deletion.Err != nil && !errors.Is(deletion.Err, vfs.ErrStalled) {
+		dn.cfg.Log.Warn("cannot delete replica", "block", b.String(), "err", deletion.Err)
 	}
-	switch d.Outcome {
+	switch deletion.Outcome {
 	case blockstore.Deleted:
 		dn.counters.BlocksRemoved.Add(1)
-		dn.reportReplicaEvent(protocol.EventDeleted, d.Replica.Block, d.Replica.Storage)
+		dn.reportReplicaEvent(protocol.EventDeleted, deletion.Replica.Block, deletion.Replica.Storage)
 		return true, nil
 	case blockstore.Kept:
-		dn.reportUndeletedReplica(d.Replica, b)
+		dn.reportUndeletedReplica(deletion.Replica, b)
 	}
-	return false, d.Err
+	return false, deletion.Err
 }
 
 // deletionRetryInterval is the time between two attempts to remove the files of a deleted replica.

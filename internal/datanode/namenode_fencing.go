@@ -46,11 +46,12 @@ func (dn *DataNode) loadFencingState() {
 	if err != nil {
 		dn.cfg.Log.Warn("cannot read a volume's NameNode record; rewriting it", "err", err)
 	}
-	f := &dn.state.fence
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.processID = rand.Uint64() | 1
-	f.served, f.saved = served, served
+
+	fencing := &dn.state.fence
+	fencing.mu.Lock()
+	defer fencing.mu.Unlock()
+	fencing.processID = rand.Uint64() | 1
+	fencing.served, fencing.saved = served, served
 }
 
 func (f *fence) latestEpochAndTxID() blockstore.Watermark {
@@ -76,39 +77,41 @@ func (f *fence) runUnlessFenced(epoch uint64, fn func()) {
 
 // newNameNodeFencedError returns the error for a NameNode whose epoch is out of date.
 func (s *session) newNameNodeFencedError(epoch uint64) error {
-	return dfs.Errorf(
-		dfs.Fenced,
-		"NameNode %s has the start epoch %s, but this DataNode has served a newer epoch of the same cluster, %s: either two NameNodes run on copies of one directory, or this NameNode runs on an older copy; fs status shows what to do",
-		s.addr,
-		protocol.FormatEpoch(epoch),
-		protocol.FormatEpoch(s.dn.state.fence.latestEpochAndTxID().Epoch),
-	)
+	return dfs.Errorf(dfs.Fenced,
+		"NameNode %s has the start epoch %s, but this DataNode has served a newer epoch of the same "+
+			"cluster, %s: either two NameNodes run on copies of one directory, or this NameNode runs "+
+			"on an older copy; fs status shows what to do",
+		s.addr, protocol.FormatEpoch(epoch), protocol.FormatEpoch(s.dn.state.fence.latestEpochAndTxID().Epoch))
 }
 
 // fenceOlderNameNodes saves epoch to the volumes, so that the DataNode permanently rejects commands
 // from NameNodes with a lower epoch.
 func (dn *DataNode) fenceOlderNameNodes(epoch uint64) error {
-	f := &dn.state.fence
-	if epoch <= f.latestEpochAndTxID().Epoch {
+	fencing := &dn.state.fence
+	if epoch <= fencing.latestEpochAndTxID().Epoch {
 		return nil
 	}
-	f.saveSlot <- struct{}{}
-	defer func() { <-f.saveSlot }()
-	next := f.latestEpochAndTxID()
-	if epoch <= next.Epoch {
+
+	fencing.saveSlot <- struct{}{}
+	defer func() { <-fencing.saveSlot }()
+	next := fencing.latestEpochAndTxID()
+	if epoch <= next.Epoch { // another session was faster
 		return nil
 	}
+
 	next.Epoch = epoch
 	if err := dn.state.store.SetWatermark(next); err != nil {
 		return fmt.Errorf("datanode: can't store the NameNode's start epoch: %w", err)
 	}
-	f.saved = next
-	f.mu.Lock()
-	f.served.Epoch = epoch
-	f.savedAt = time.Now()
+	fencing.saved = next
+
+	fencing.mu.Lock()
+	fencing.served.Epoch = epoch
+	fencing.savedAt = time.Now()
 	dn.state.deletions.recordNameNodeFailover()
 	dn.cfg.OnCommand(epoch, protocol.Command{})
-	f.mu.Unlock()
+	fencing.mu.Unlock()
+
 	for _, s := range dn.sessions {
 		s.triggerHeartbeatIfSuperseded(epoch)
 	}
@@ -120,9 +123,9 @@ func (dn *DataNode) fenceOlderNameNodes(epoch uint64) error {
 // still claims to be active and must be fenced.
 func (s *session) triggerHeartbeatIfSuperseded(epoch uint64) {
 	s.mu.Lock()
-	older := s.reports.IsRegistered() && s.epoch != 0 && s.epoch < epoch
+	isSuperseded := s.reports.IsRegistered() && s.epoch != 0 && s.epoch < epoch
 	s.mu.Unlock()
-	if older {
+	if isSuperseded {
 		signalWithoutBlocking(s.heartbeatNow)
 	}
 }
@@ -130,21 +133,23 @@ func (s *session) triggerHeartbeatIfSuperseded(epoch uint64) {
 // recordHighestNameNodeTxID records the highest transaction ID that a NameNode reported as durable.
 // At registration, this ID reveals a NameNode that has lost the tail of its edit log.
 func (dn *DataNode) recordHighestNameNodeTxID(epoch uint64, txid dfs.TxID) {
-	f := &dn.state.fence
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if txid < f.served.TxID {
+	fencing := &dn.state.fence
+	fencing.mu.Lock()
+	defer fencing.mu.Unlock()
+
+	if txid < fencing.served.TxID {
 		return
 	}
-	f.served.TxIDEpoch, f.served.TxID = epoch, txid
-	if time.Since(f.savedAt) < txIDSaveInterval {
+	fencing.served.TxIDEpoch, fencing.served.TxID = epoch, txid
+
+	if time.Since(fencing.savedAt) < txIDSaveInterval {
 		return
 	}
 	select {
-	case f.saveSlot <- struct{}{}: // save in the background: heartbeats must not wait for a disk
-		f.savedAt = time.Now()
+	case fencing.saveSlot <- struct{}{}: // save in the background: heartbeats must not wait for a disk
+		fencing.savedAt = time.Now()
 		if !dn.tasks.trySpawn(dn.saveTxIDAndReleaseSlot) {
-			<-f.saveSlot
+			<-fencing.saveSlot
 		}
 	default:
 	}
@@ -159,17 +164,18 @@ func (dn *DataNode) saveFencingState() {
 // saveTxIDAndReleaseSlot writes the highest NameNode transaction ID to the volumes. Errors are only
 // logged. The caller must have taken fence.saveSlot.
 func (dn *DataNode) saveTxIDAndReleaseSlot() {
-	f := &dn.state.fence
-	defer func() { <-f.saveSlot }()
-	served := f.latestEpochAndTxID()
-	if served == f.saved {
+	fencing := &dn.state.fence
+	defer func() { <-fencing.saveSlot }()
+
+	served := fencing.latestEpochAndTxID()
+	if served == fencing.saved {
 		return
 	}
 	if err := dn.state.store.SetWatermark(served); err != nil {
 		dn.cfg.Log.Warn("cannot store the NameNode's state", "err", err)
 		return
 	}
-	f.saved = served
+	fencing.saved = served
 }
 
 // recordNameNodeEpoch records the epoch and durable transaction ID from a heartbeat response. It
@@ -182,12 +188,14 @@ func (s *session) recordNameNodeEpoch(reply *control.HeartbeatReply) error {
 		s.mu.Unlock()
 		return nil
 	}
+
 	if s.dn.state.fence.isFenced(reply.Epoch) {
 		return s.newNameNodeFencedError(reply.Epoch)
 	}
 	if err := s.dn.fenceOlderNameNodes(reply.Epoch); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	s.epoch = reply.Epoch
 	s.mu.Unlock()

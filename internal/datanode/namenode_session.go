@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
@@ -19,8 +20,8 @@ import (
 // run concurrently and share only the store, the deletion tracker and the fence. Every NameNode
 // receives all reports, so that any of them can become active.
 //
-// A blockreport.Session decides what to send, and two goroutines do the I/O. heartbeatLoop registers
-// and sends heartbeats. reportLoop sends the block reports, one at a time.
+// A blockreport.Session decides what to send, and two goroutines do the I/O. heartbeatLoop
+// registers and sends heartbeats. reportLoop sends the block reports, one at a time.
 //
 //	heartbeatLoop   register -- heartbeat -- heartbeat -- register ...      every 3 s
 //	reportLoop               full -- incremental -- bad blocks ...          on demand
@@ -50,20 +51,32 @@ type session struct {
 	reportInterval    time.Duration // interval between full block reports
 }
 
-// nameNodeTimeout is how long a silent NameNode is waited for, before its name is resolved again. It
-// outlasts a pause of 50 s, which must fail no call, and still finds a new address within a minute.
+// nameNodeTimeout is how long a silent NameNode is waited for, before its name is resolved again.
+// It outlasts a pause of 50 s, which must fail no call, and still finds a new address within a
+// minute.
 const nameNodeTimeout = 52 * time.Second
 
 func newSession(dn *DataNode, addr string) *session {
 	refill := time.NewTimer(time.Hour)
 	refill.Stop()
+
 	return &session{
-		refill: refill,
-		dn:     dn, addr: addr, heartbeatNow: make(chan struct{}, 1), reportNow: make(chan struct{}, 1),
-		heartbeatInterval: 3 * time.Second, reportInterval: 6 * time.Hour,
+		dn:                dn,
+		addr:              addr,
+		heartbeatNow:      make(chan struct{}, 1),
+		reportNow:         make(chan struct{}, 1),
+		refill:            refill,
+		heartbeatInterval: 3 * time.Second,
+		reportInterval:    6 * time.Hour,
 		nn: control.NewNameNodeClient(control.ClientConfig{
-			Addr: addr, User: dn.rpcUser(), Auth: dn.cfg.ToNameNodes, Dial: dn.cfg.Dial, DialTimeout: dn.cfg.Timeouts.Dial,
-			MinBackoff: 20 * time.Millisecond, MaxBackoff: time.Second, ResponseTimeout: nameNodeTimeout,
+			Addr:            addr,
+			User:            dn.rpcUser(),
+			Auth:            dn.cfg.ToNameNodes,
+			Dial:            dn.cfg.Dial,
+			DialTimeout:     dn.cfg.Timeouts.Dial,
+			MinBackoff:      20 * time.Millisecond,
+			MaxBackoff:      time.Second,
+			ResponseTimeout: nameNodeTimeout,
 		}),
 	}
 }
@@ -100,6 +113,7 @@ func (s *session) heartbeatLoop() {
 			s.outageLogged = false
 			s.dn.cfg.Log.Info("registered", "namenode", s.addr, "uuid", s.dn.ID().UUID)
 		}
+
 		wait := s.sendHeartbeat(ctx, isEarly)
 		isEarly = false
 		select {
@@ -137,29 +151,33 @@ func isFatalRegistrationError(err error) bool {
 
 // register registers the DataNode with the NameNode, in these steps:
 //
-//	handshake      check that the cluster matches
-//	waitIdle       finish the previous NameNode's deletions, so that the block report reflects them
-//	register       send the newest epoch and the highest transaction ID seen
-//	fenceOlderNameNodes   durably record the NameNode's epoch before executing its first command
+//  1. The handshake checks that the cluster matches.
+//  2. The previous NameNode's deletions finish, so that the block report reflects them.
+//  3. The request carries the newest epoch and the highest transaction ID seen.
+//  4. The NameNode's epoch is recorded durably, before its first command is executed.
 func (s *session) register(ctx context.Context) error {
-	hs, err := s.nn.Handshake(ctx, &control.HandshakeRequest{SoftwareVersion: SoftwareVersion})
+	handshake, err := s.nn.Handshake(ctx, &control.HandshakeRequest{SoftwareVersion: SoftwareVersion})
 	if err != nil {
 		return err
 	}
-	if err := s.checkSameCluster(hs.Cluster); err != nil {
+	if err := s.checkSameCluster(handshake.Cluster); err != nil {
 		return err
 	}
-	if err := hs.Data.CheckMatchesDataNode(s.dn.portSecurity.settingsToReportToNameNode()); err != nil {
+	if err := handshake.Data.CheckMatchesDataNode(s.dn.portSecurity.settingsToReportToNameNode()); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
-	s.clientAddress = hs.ClientAddress
+	s.clientAddress = handshake.ClientAddress
 	s.mu.Unlock()
+
 	restoreTimeouts := s.dn.state.store.ShortenStallTimeouts() // a deletion may be blocked
 	err = s.dn.state.deletions.waitIdle(ctx)
-	if restoreTimeouts(); err != nil {
+	restoreTimeouts()
+	if err != nil {
 		return err
 	}
+
 	served := s.dn.state.fence.latestEpochAndTxID()
 	// An address that a NameNode has supplied is not sent back, because it may have changed since.
 	node := s.dn.cfg.Address
@@ -178,20 +196,24 @@ func (s *session) register(ctx context.Context) error {
 		Number:          s.dn.lastReport.Add(1),
 		Incarnation:     s.dn.incarnation.Load(),
 	})
+
 	// A standby NameNode (Raft follower) has epoch 0: it gets reports but issues no commands.
-	if hs.Epoch != 0 && s.dn.state.fence.isFenced(hs.Epoch) {
-		return s.newNameNodeFencedError(hs.Epoch) // the register call above has told the NameNode that it is fenced
+	if handshake.Epoch != 0 && s.dn.state.fence.isFenced(handshake.Epoch) {
+		// The register call above has told the NameNode that it is fenced.
+		return s.newNameNodeFencedError(handshake.Epoch)
 	}
 	if err != nil {
 		return err
 	}
+
 	if reply.WithholdsEpoch {
-		hs.Epoch = 0
+		handshake.Epoch = 0
 	}
-	s.dn.portSecurity.updateBlockKeys(s.addr, hs.Cluster.PoolID, reply.Keys, hs.Epoch != 0)
-	if err := s.dn.fenceOlderNameNodes(hs.Epoch); err != nil {
+	s.dn.portSecurity.updateBlockKeys(s.addr, handshake.Cluster.PoolID, reply.Keys, handshake.Epoch != 0)
+	if err := s.dn.fenceOlderNameNodes(handshake.Epoch); err != nil {
 		return err
 	}
+
 	s.dn.state.mu.Lock()
 	self := &s.dn.state.self
 	self.IP, self.Host = cmp.Or(node.IP, reply.Node.IP), cmp.Or(node.Host, reply.Node.Host)
@@ -199,23 +221,27 @@ func (s *session) register(ctx context.Context) error {
 
 	s.mu.Lock()
 	s.reports.Register()
-	s.epoch = hs.Epoch
-	if hs.HeartbeatMS > 0 {
-		s.heartbeatInterval = time.Duration(hs.HeartbeatMS) * time.Millisecond
+	s.epoch = handshake.Epoch
+	if handshake.HeartbeatMS > 0 {
+		s.heartbeatInterval = time.Duration(handshake.HeartbeatMS) * time.Millisecond
 	}
-	if hs.ReportMS > 0 {
-		s.reportInterval = time.Duration(hs.ReportMS) * time.Millisecond
+	if handshake.ReportMS > 0 {
+		s.reportInterval = time.Duration(handshake.ReportMS) * time.Millisecond
 	}
-	if t := s.dn.cfg.Timeouts; t.Heartbeat > 0 {
-		s.heartbeatInterval = t.Heartbeat
+
+	// The DataNode's own settings override the NameNode's.
+	if configured := s.dn.cfg.Timeouts.Heartbeat; configured > 0 {
+		s.heartbeatInterval = configured
 	}
-	if every := s.dn.reportInterval.Load(); every > 0 {
-		s.reportInterval = time.Duration(every)
+	if interval := s.dn.reportInterval.Load(); interval > 0 {
+		s.reportInterval = time.Duration(interval)
 	}
 	s.mu.Unlock()
-	if hs.Epoch != 0 && s.dn.state.fence.isFenced(hs.Epoch) { // another NameNode with a newer epoch appeared meanwhile
+
+	// Another NameNode with a newer epoch may have appeared meanwhile.
+	if handshake.Epoch != 0 && s.dn.state.fence.isFenced(handshake.Epoch) {
 		s.unregister()
-		return s.newNameNodeFencedError(hs.Epoch)
+		return s.newNameNodeFencedError(handshake.Epoch)
 	}
 	signalWithoutBlocking(s.reportNow)
 	return nil
@@ -237,38 +263,26 @@ func (s *session) checkSameCluster(theirs dfs.ClusterInfo) error {
 	return nil
 }
 
-// sendHeartbeat sends a heartbeat, executes its commands, and returns the delay until the next. An
-// early heartbeat has no replica digests, because the NameNode counts the heartbeats for which a
-// difference lasts.
+// sendHeartbeat sends a heartbeat, acts on the response, and returns the delay until the next one.
 func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration {
-	// A deletion is abandoned when its volume stalls, so look at the volumes afterwards.
-	settled := s.epochIfOldCommandsDone()
-	volumes, failed := s.dn.checkVolumes()
+	// A deletion is abandoned when its volume stalls, so look at the volumes after the deletions.
+	settledEpoch := s.epochIfOldCommandsDone()
+	volumes, failedDirs := s.dn.checkVolumes()
+
 	s.heartbeatsSent++
 	begun := time.Now()
-	slow := s.dn.latency.slowPeersAndDisks(begun)
-	storages := storageReports(volumes)
-	var digests []byte
-	if !isEarly {
-		digests = s.encodeReplicaDigests(storages)
-	}
-	served := s.dn.state.fence.latestEpochAndTxID()
-	quarantined, purgeable := s.dn.state.store.QuarantinedBytes()
-	reply, err := s.nn.Heartbeat(ctx, &control.HeartbeatRequest{
-		UUID: s.dn.ID().UUID, Storages: storages, Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
-		Process: s.dn.state.fence.processID, SettledEpoch: settled, Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
-		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.RAIDArrayStatuses(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
-		Digests: digests, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, Observed: s.takeObservations(volumes),
-		Incarnation: s.dn.incarnation.Load(), ChangedPaths: s.dn.ListChangedPaths(volumes), Quarantined: quarantined, Purgeable: purgeable,
-		OverdueScrubs: s.dn.listOverdueScrubs(),
-	})
+	req := s.newHeartbeatRequest(volumes, begun, isEarly)
+	req.SettledEpoch, req.FailedVolumes = settledEpoch, failedDirs
+	reply, err := s.nn.Heartbeat(ctx, req)
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
+
 	s.mu.Lock()
 	interval := s.heartbeatInterval
 	if err == nil {
 		s.lastResponse = time.Now()
 	}
 	s.mu.Unlock()
+
 	if err != nil {
 		s.logNameNodeOutageOnce("heartbeat failed", err)
 		if dfs.ErrorKind(err) == dfs.UnregisteredDataNode {
@@ -277,35 +291,94 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 		}
 		return min(interval, max(s.nn.TimeUntilRedial(), 100*time.Millisecond))
 	}
-	s.outageLogged, s.lastAckedHeartbeat = false, s.heartbeatsSent
-	if slices.ContainsFunc(reply.Commands, func(c protocol.Command) bool { return c.Kind == protocol.CmdRegister }) {
-		// A NameNode that does not know this DataNode may belong to another cluster. Its epoch,
-		// feature level and upgrade status mean nothing until the registration has checked that.
+
+	s.outageLogged = false
+	s.lastAckedHeartbeat = s.heartbeatsSent
+	return s.handleHeartbeatReply(reply, interval)
+}
+
+// newHeartbeatRequest returns a heartbeat with the DataNode's present state, except SettledEpoch
+// and FailedVolumes. It consumes the session's observations of peers.
+func (s *session) newHeartbeatRequest(
+	volumes []blockstore.VolumeState, now time.Time, isEarly bool,
+) *control.HeartbeatRequest {
+	dn := s.dn
+	slow := dn.latency.slowPeersAndDisks(now)
+	storages := storageReports(volumes)
+
+	// An early heartbeat has no replica digests, because the NameNode counts the heartbeats for
+	// which a difference lasts.
+	var digests []byte
+	if !isEarly {
+		digests = s.encodeReplicaDigests(storages)
+	}
+
+	served := dn.state.fence.latestEpochAndTxID()
+	quarantined, purgeable := dn.state.store.QuarantinedBytes()
+	return &control.HeartbeatRequest{
+		UUID:          dn.ID().UUID,
+		Process:       dn.state.fence.processID,
+		Number:        s.heartbeatsSent,
+		LastAcked:     s.lastAckedHeartbeat,
+		TxIDEpoch:     served.TxIDEpoch,
+		TxID:          served.TxID,
+		Storages:      storages,
+		Digests:       digests,
+		Xceivers:      uint32(dn.tasks.streams.Load()),
+		SlowPeers:     slow.peers,
+		SlowDisks:     slow.disks,
+		Arrays:        dn.RAIDArrayStatuses(),
+		BlockKey:      dn.portSecurity.currentBlockKeyID(s.addr),
+		Observed:      s.takeObservations(volumes),
+		Incarnation:   dn.incarnation.Load(),
+		ChangedPaths:  dn.ListChangedPaths(volumes),
+		Quarantined:   quarantined,
+		Purgeable:     purgeable,
+		OverdueScrubs: dn.listOverdueScrubs(),
+	}
+}
+
+// handleHeartbeatReply adopts the state in a heartbeat response and starts its commands. It returns
+// the delay until the next heartbeat, which is 0 if the DataNode must register again.
+func (s *session) handleHeartbeatReply(reply *control.HeartbeatReply, interval time.Duration) time.Duration {
+	// A NameNode that does not know this DataNode may belong to another cluster. Its epoch,
+	// feature level and upgrade status mean nothing until the registration has checked that.
+	isRegister := func(cmd protocol.Command) bool { return cmd.Kind == protocol.CmdRegister }
+	if slices.ContainsFunc(reply.Commands, isRegister) {
 		s.unregister()
 		return 0
 	}
+
+	// The epoch comes next, so that nothing is adopted from a fenced NameNode.
 	if err := s.recordNameNodeEpoch(reply); err != nil {
 		s.logNameNodeOutageOnce("heartbeat refused", err)
 		s.unregister()
 		return 0
 	}
-	if err := s.dn.raiseFeatureLevel(reply); err != nil {
-		s.dn.stopWithError(err)
+
+	// Stop if this DataNode cannot serve the cluster in its present state.
+	dn := s.dn
+	if err := dn.raiseFeatureLevel(reply); err != nil {
+		dn.stopWithError(err)
 		return 0
 	}
-	if reply.Upgrade != nil && reply.Upgrade.Imported && len(s.dn.cfg.Arrays) > 0 {
-		s.dn.stopWithError(errArrayDuringImport)
+	mayRollBackToHadoop := reply.Upgrade != nil && reply.Upgrade.Imported
+	if mayRollBackToHadoop && len(dn.cfg.Arrays) > 0 {
+		dn.stopWithError(errArrayDuringImport)
 		return interval
 	}
-	s.dn.enableWALIfAllowed(reply)
-	s.dn.enableArrayTailsIfAllowed()
-	s.dn.updateUpgradeTrash(reply.Upgrade)
-	s.dn.portSecurity.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)
+
+	dn.enableWALIfAllowed(reply)
+	dn.enableArrayTailsIfAllowed()
+	dn.updateUpgradeTrash(reply.Upgrade)
+	dn.portSecurity.updateBlockKeys(s.addr, dn.state.cluster.PoolID, reply.Keys, reply.Active)
 	s.startProbes(reply.PeersToProbe)
 	if reply.Active {
-		s.dn.isIsolated.Store(reply.IsIsolated)
-		s.dn.state.store.ReserveSpaceForParity(reply.LongestParity)
+		dn.isIsolated.Store(reply.IsIsolated)
+		dn.state.store.ReserveSpaceForParity(reply.LongestParity)
 	}
+
+	// The commands come last: a deletion needs the upgrade trash, and a transfer the block keys.
 	s.processCommands(reply.Commands, reply.Active)
 	return interval
 }
@@ -325,6 +398,7 @@ func (s *session) epochIfOldCommandsDone() uint64 {
 	if !s.dn.state.deletions.oldNameNodeDeletionsFinished() {
 		return 0
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.reports.IsUpToDate() {
@@ -339,16 +413,17 @@ func (s *session) processCommands(commands []protocol.Command, fromActive bool) 
 	s.mu.Lock()
 	epoch := s.epoch
 	s.mu.Unlock()
-	for _, c := range commands {
+
+	for _, cmd := range commands {
 		switch {
-		case c.Kind == protocol.CmdRegister:
+		case cmd.Kind == protocol.CmdRegister:
 			s.unregister()
 			reregister = true
-		case c.Kind == protocol.CmdReport:
-			s.updateReports(func(r *blockreport.Session) { r.AcceptRequest(uint64(c.Value)) })
-			s.queueCommandResult(c.ID, nil)
+		case cmd.Kind == protocol.CmdReport:
+			s.updateReports(func(r *blockreport.Session) { r.AcceptRequest(uint64(cmd.Value)) })
+			s.queueCommandResult(cmd.ID, nil)
 		case fromActive:
-			s.dn.state.fence.runUnlessFenced(epoch, func() { s.dn.executeCommand(s, epoch, c) })
+			s.dn.state.fence.runUnlessFenced(epoch, func() { s.dn.executeCommand(s, epoch, cmd) })
 		}
 	}
 	return reregister

@@ -33,12 +33,12 @@ type peerProbes struct {
 // doubtPeer records that an exchange with the DataNode at addr has failed or hangs.
 func (dn *DataNode) doubtPeer(addr string) {
 	for _, s := range dn.sessions {
-		p := &s.probes
-		p.mu.Lock()
-		if len(p.doubted) < protocol.MaxObservedPeers && !slices.Contains(p.doubted, addr) {
-			p.doubted = append(p.doubted, addr)
+		probes := &s.probes
+		probes.mu.Lock()
+		if len(probes.doubted) < protocol.MaxObservedPeers && !slices.Contains(probes.doubted, addr) {
+			probes.doubted = append(probes.doubted, addr)
 		}
-		p.mu.Unlock()
+		probes.mu.Unlock()
 	}
 }
 
@@ -46,7 +46,8 @@ func (dn *DataNode) doubtPeer(addr string) {
 func (dn *DataNode) watchExchange(addr string) (end func(error)) {
 	timer := time.AfterFunc(hangThreshold, func() { dn.doubtPeer(addr) })
 	return func(err error) {
-		if timer.Stop(); err != nil {
+		timer.Stop()
+		if err != nil {
 			dn.doubtPeer(addr)
 		}
 	}
@@ -54,22 +55,24 @@ func (dn *DataNode) watchExchange(addr string) (end func(error)) {
 
 // startProbes probes the peers in the background, except those that are being probed already.
 func (s *session) startProbes(addrs []string) {
-	p := &s.probes
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.running == nil {
-		p.running, p.results = map[string]bool{}, map[string]bool{}
+	probes := &s.probes
+	probes.mu.Lock()
+	defer probes.mu.Unlock()
+	if probes.running == nil {
+		probes.running, probes.results = map[string]bool{}, map[string]bool{}
 	}
+
 	for _, addr := range addrs {
-		if p.running[addr] {
+		if probes.running[addr] {
 			continue
 		}
-		p.running[addr] = s.dn.tasks.trySpawn(func() {
+		probes.running[addr] = s.dn.tasks.trySpawn(func() {
 			isReachable := s.dn.probePeer(s.dn.ctx, addr)
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			delete(p.running, addr)
-			p.results[addr] = isReachable
+
+			probes.mu.Lock()
+			defer probes.mu.Unlock()
+			delete(probes.running, addr)
+			probes.results[addr] = isReachable
 		})
 	}
 }
@@ -86,21 +89,27 @@ func (dn *DataNode) probePeer(ctx context.Context, addr string) bool {
 	return err == nil
 }
 
-// takeObservations returns the observations for the next heartbeat. If that is lost, the NameNode
+// takeObservations returns the observations for the next heartbeat. If it is lost, the NameNode
 // repeats its probes, and the next failure renews a doubt.
-func (s *session) takeObservations(volumes []blockstore.VolumeState) (o protocol.Observations) {
-	for _, v := range volumes {
-		if v.Blocked > 0 {
-			o.Stalls = append(o.Stalls, protocol.VolumeStall{Storage: v.Storage, Dir: v.Dir, Duration: v.Blocked})
+func (s *session) takeObservations(volumes []blockstore.VolumeState) (observed protocol.Observations) {
+	for _, volume := range volumes {
+		if volume.Blocked > 0 {
+			observed.Stalls = append(observed.Stalls, protocol.VolumeStall{
+				Storage:  volume.Storage,
+				Dir:      volume.Dir,
+				Duration: volume.Blocked,
+			})
 		}
 	}
-	p := &s.probes
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	o.DoubtedPeers, p.doubted = p.doubted, nil
-	for _, addr := range slices.Sorted(maps.Keys(p.results)) {
-		o.Probes = append(o.Probes, protocol.ProbeResult{Peer: addr, IsReachable: p.results[addr]})
+
+	probes := &s.probes
+	probes.mu.Lock()
+	defer probes.mu.Unlock()
+	observed.DoubtedPeers, probes.doubted = probes.doubted, nil
+	for _, addr := range slices.Sorted(maps.Keys(probes.results)) {
+		result := protocol.ProbeResult{Peer: addr, IsReachable: probes.results[addr]}
+		observed.Probes = append(observed.Probes, result)
 	}
-	clear(p.results)
-	return o
+	clear(probes.results)
+	return observed
 }

@@ -34,6 +34,7 @@ func (t *deletionTracker) beginCommand() (end func()) {
 	if t.byTerm == nil {
 		t.byTerm = map[int]int{}
 	}
+
 	term := t.term
 	t.n++
 	t.byTerm[term]++
@@ -47,6 +48,7 @@ func (t *deletionTracker) endCommand(term int) {
 	if t.byTerm[term] == 0 {
 		delete(t.byTerm, term)
 	}
+
 	t.n--
 	if t.n == 0 && t.idle != nil {
 		close(t.idle)
@@ -88,6 +90,7 @@ func (t *deletionTracker) waitIdle(ctx context.Context) error {
 	}
 	idle := t.idle
 	t.mu.Unlock()
+
 	select {
 	case <-idle:
 		return nil

@@ -24,7 +24,7 @@ const (
 // as long as it has worked, because a disk that returns may bring terabytes of duplicates.
 func (dn *DataNode) sweepQuarantinePeriodically() {
 	pause := quarantineSweepInterval
-	var known int64
+	var knownBytes int64
 	hasFailed := false
 	for backoff.Sleep(dn.ctx, max(pause, dn.cfg.Timeouts.Heartbeat)) == nil {
 		begun := time.Now()
@@ -33,23 +33,28 @@ func (dn *DataNode) sweepQuarantinePeriodically() {
 			dn.cfg.Log.Info("cannot sweep the quarantine; retrying", "err", err)
 		}
 		hasFailed = err != nil
+
 		bytes, _ := dn.state.store.QuarantinedBytes()
-		if bytes > known {
-			dn.cfg.Log.Info("keeping quarantined files that may be needed", "dir", blockstore.QuarantineDir, "bytes", bytes)
+		if bytes > knownBytes {
+			dn.cfg.Log.Info("keeping quarantined files that may be needed",
+				"dir", blockstore.QuarantineDir, "bytes", bytes)
 		}
-		known = bytes
+		knownBytes = bytes
+
 		pause = max(quarantineSweepInterval, min(time.Since(begun), quarantineSweepTime))
 	}
 }
 
 // sweepQuarantine sweeps the quarantine once, and returns the number of bytes freed.
-func (dn *DataNode) sweepQuarantine(ctx context.Context, o blockstore.SweepOptions) (int64, error) {
-	o.Report = dn.sessionsByNewestEpoch()[0].reportQuarantinedReplicas
-	result, err := dn.state.store.SweepQuarantine(ctx, o)
-	for _, r := range result.Restored {
-		dn.cfg.Log.Info("restored a missing block from the quarantine", "block", r.Block.String())
-		dn.reportReplicaEvent(protocol.EventDeleted, r.Block, "") // it may have replaced a corrupt replica
-		dn.reportReplica(r)
+func (dn *DataNode) sweepQuarantine(ctx context.Context, opts blockstore.SweepOptions) (int64, error) {
+	opts.Report = dn.sessionsByNewestEpoch()[0].reportQuarantinedReplicas
+	result, err := dn.state.store.SweepQuarantine(ctx, opts)
+
+	for _, replica := range result.Restored {
+		dn.cfg.Log.Info("restored a missing block from the quarantine", "block", replica.Block.String())
+		// It may have replaced a corrupt replica.
+		dn.reportReplicaEvent(protocol.EventDeleted, replica.Block, "")
+		dn.reportReplica(replica)
 	}
 	if result.Freed > 0 {
 		dn.cfg.Log.Info("deleted quarantined files that are no longer needed", "bytes", result.Freed)
@@ -57,20 +62,25 @@ func (dn *DataNode) sweepQuarantine(ctx context.Context, o blockstore.SweepOptio
 	return result.Freed, err
 }
 
-// reportQuarantinedReplicas returns the NameNode's answer for each replica. All answers are
-// NeedUnknown unless it is the active NameNode of the latest epoch.
-func (s *session) reportQuarantinedReplicas(ctx context.Context, replicas []dfs.QuarantinedReplica) ([]dfs.ReplicaNeed, error) {
+// reportQuarantinedReplicas returns the NameNode's need for each replica. All needs are NeedUnknown
+// unless the NameNode is the active one of the latest epoch.
+func (s *session) reportQuarantinedReplicas(
+	ctx context.Context, replicas []dfs.QuarantinedReplica,
+) ([]dfs.ReplicaNeed, error) {
 	needs := make([]dfs.ReplicaNeed, len(replicas))
 	rest := needs
 	for batch := range slices.Chunk(replicas, batchsize.Limit(control.MaxQuarantineReport)) {
 		ctx, cancel := context.WithTimeout(ctx, quarantineSweepTime)
 		reply, err := s.nn.ReportQuarantine(ctx, &control.QuarantineRequest{
-			UUID: s.dn.ID().UUID, PoolID: s.dn.state.cluster.PoolID, Replicas: batch,
+			UUID:     s.dn.ID().UUID,
+			PoolID:   s.dn.state.cluster.PoolID,
+			Replicas: batch,
 		})
 		cancel()
 		if err != nil {
 			return nil, err
 		}
+
 		if reply.Epoch != 0 && reply.Epoch == s.dn.state.fence.latestEpochAndTxID().Epoch {
 			copy(rest[:len(batch)], reply.Needs)
 		}
@@ -80,14 +90,18 @@ func (s *session) reportQuarantinedReplicas(ctx context.Context, replicas []dfs.
 }
 
 // PurgeQuarantine deletes all quarantined files that the active NameNode has no need for.
-func (dn *DataNode) PurgeQuarantine(ctx context.Context, _ *control.PurgeQuarantineRequest) (*control.PurgeQuarantineReply, error) {
+func (dn *DataNode) PurgeQuarantine(
+	ctx context.Context, _ *control.PurgeQuarantineRequest,
+) (*control.PurgeQuarantineReply, error) {
 	if dn.Volumes() == nil {
 		return nil, dfs.Errorf(dfs.Unavailable, "the DataNode has not opened its volumes yet")
 	}
+
 	freed, err := dn.sweepQuarantine(ctx, blockstore.SweepOptions{Purge: true})
 	for _, s := range dn.sessions {
 		signalWithoutBlocking(s.heartbeatNow)
 	}
+
 	kept, _ := dn.state.store.QuarantinedBytes()
 	return &control.PurgeQuarantineReply{Freed: freed, Kept: kept}, err
 }

@@ -70,15 +70,15 @@ func (t *latencyTracker) latencyMeterForDisk(storageID string) *latencyMeter {
 func (t *latencyTracker) getOrCreateMeter(meters *map[string]*latencyMeter, id string) *latencyMeter {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	m := (*meters)[id]
-	if m == nil && len(*meters) < maxLatencyMeters {
+	meter := (*meters)[id]
+	if meter == nil && len(*meters) < maxLatencyMeters {
 		if *meters == nil {
 			*meters = map[string]*latencyMeter{}
 		}
-		m = new(latencyMeter)
-		(*meters)[id] = m
+		meter = new(latencyMeter)
+		(*meters)[id] = meter
 	}
-	return m
+	return meter
 }
 
 // slowPeersAndDisks returns the slow DataNodes and disks, recomputed once per outlierInterval.
@@ -96,34 +96,40 @@ func (t *latencyTracker) slowPeersAndDisks(now time.Time) slowReport {
 // median plus three median absolute deviations, like OutlierDetector in HDFS. It returns only the
 // worst few, slowest first.
 func findLatencyOutliers(now time.Time, meters map[string]*latencyMeter) (slow []string) {
+	// Update the estimates, and collect the current ones.
 	var latencies []time.Duration
-	for id, m := range meters {
-		if n := m.packets.Load(); n >= minLatencySamples {
-			m.packets.Add(-n)
-			m.mean, m.hasMean, m.updatedAt = time.Duration(m.nanos.Swap(0)/n), true, now
+	for id, meter := range meters {
+		if packets := meter.packets.Load(); packets >= minLatencySamples {
+			meter.packets.Add(-packets)
+			meter.mean = time.Duration(meter.nanos.Swap(0) / packets)
+			meter.hasMean, meter.updatedAt = true, now
 		}
 		switch {
-		case m.updatedAt.IsZero():
-			m.updatedAt = now
-		case now.Sub(m.updatedAt) > latencyExpiry:
+		case meter.updatedAt.IsZero():
+			meter.updatedAt = now
+		case now.Sub(meter.updatedAt) > latencyExpiry:
 			delete(meters, id) // forget a peer or disk that has had no recent latency samples
-		case m.hasMean:
-			latencies = append(latencies, m.mean)
+		case meter.hasMean:
+			latencies = append(latencies, meter.mean)
 		}
 	}
 	if len(latencies) < minOutlierPopulation {
 		return nil
 	}
-	middle := median(latencies)
+
+	// The factor 1.4826 scales a median absolute deviation to a standard deviation.
+	medianLatency := median(latencies)
 	for i := range latencies {
-		latencies[i] = (latencies[i] - middle).Abs()
+		latencies[i] = (latencies[i] - medianLatency).Abs()
 	}
-	limit := max(minSlowLatency, 3*middle, middle+3*median(latencies)*14826/10000)
-	for id, m := range meters {
-		if m.mean > limit {
+	limit := max(minSlowLatency, 3*medianLatency, medianLatency+3*median(latencies)*14826/10000)
+
+	for id, meter := range meters {
+		if meter.mean > limit {
 			slow = append(slow, id)
 		}
 	}
+
 	slices.SortFunc(slow, func(a, b string) int {
 		return cmp.Or(cmp.Compare(meters[b].mean, meters[a].mean), cmp.Compare(a, b))
 	})

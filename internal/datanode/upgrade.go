@@ -91,7 +91,7 @@ func (dn *DataNode) raiseFeatureLevel(reply *control.HeartbeatReply) error {
 }
 
 // enableWALIfAllowed turns on the volumes' write-ahead logs once the active NameNode reports that
-// Hadoop cannot get the volumes back. It would not replay the logs.
+// Hadoop cannot get the volumes back. Hadoop would not replay the logs.
 func (dn *DataNode) enableWALIfAllowed(reply *control.HeartbeatReply) {
 	if reply.Upgrade != nil && !reply.Upgrade.Imported {
 		dn.state.store.EnableWAL(dn.cfg.Limits.WALSegmentSize)
@@ -113,44 +113,51 @@ func (dn *DataNode) enableArrayTailsIfAllowed() {
 
 // updateUpgradeTrash makes the volumes keep what a rollback needs, and empties their trash once an
 // upgrade has ended. It must precede the commands of the same heartbeat response.
-func (dn *DataNode) updateUpgradeTrash(u *control.UpgradeStatus) {
-	if u == nil { // the NameNode is a standby
+func (dn *DataNode) updateUpgradeTrash(status *control.UpgradeStatus) {
+	if status == nil { // the NameNode is a standby
 		return
 	}
-	if u.Imported { // Hadoop would not look into the trash
+	if status.Imported { // Hadoop would not look into the trash
 		dn.state.store.KeepForRollback(0, 0)
 	} else {
-		dn.state.store.KeepForRollback(u.TxID, u.NextBlock)
+		dn.state.store.KeepForRollback(status.TxID, status.NextBlock)
 	}
+
 	dn.upgrade.mu.Lock()
 	defer dn.upgrade.mu.Unlock()
-	ended := max(u.Finalized, u.RolledBack)
+	ended := max(status.Finalized, status.RolledBack)
 	if ended <= dn.upgrade.emptied {
 		return
 	}
 	dn.upgrade.emptied = ended
-	dn.tasks.trySpawn(func() {
-		for {
-			restored, err := dn.state.store.EmptyUpgradeTrash(u.Finalized, u.RolledBack)
-			for _, r := range restored {
-				dn.reportReplica(r)
-			}
-			if len(restored) > 0 {
-				dn.cfg.Log.Info("restored the replicas that were deleted during the upgrade", "count", len(restored))
-			}
-			if err == nil {
-				return
-			}
-			dn.cfg.Log.Warn("cannot empty the trash of an upgrade", "err", err)
-			if backoff.Sleep(dn.ctx, recheckInterval) != nil {
-				return
-			}
-		}
-	})
+	dn.tasks.trySpawn(func() { dn.emptyUpgradeTrash(status) })
 }
 
-// recheckTrash makes the next heartbeat empty the trash again. A volume that was out of service when
-// an upgrade ended still has its own.
+// emptyUpgradeTrash empties the trash of the upgrades that have ended, and reports the replicas
+// that a rollback restores. It retries until it succeeds or the DataNode stops.
+func (dn *DataNode) emptyUpgradeTrash(status *control.UpgradeStatus) {
+	for {
+		restored, err := dn.state.store.EmptyUpgradeTrash(status.Finalized, status.RolledBack)
+		for _, replica := range restored {
+			dn.reportReplica(replica)
+		}
+		if len(restored) > 0 {
+			dn.cfg.Log.Info("restored the replicas that were deleted during the upgrade",
+				"count", len(restored))
+		}
+		if err == nil {
+			return
+		}
+
+		dn.cfg.Log.Warn("cannot empty the trash of an upgrade", "err", err)
+		if backoff.Sleep(dn.ctx, recheckInterval) != nil {
+			return
+		}
+	}
+}
+
+// recheckTrash makes the next heartbeat empty the trash again. A volume that was out of service
+// when an upgrade ended still has its own.
 func (u *upgradeState) recheckTrash() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
