@@ -27,17 +27,18 @@ const (
 // authorizeWrite asks the NameNode whether this pipeline may write its block, and stores the
 // maximum replica length that the NameNode allows.
 func (p *pipeline) authorizeWrite() (err error) {
-	q := p.req
-	block := q.Block
-	block.GenStamp = max(q.NewStamp, q.Block.GenStamp)
+	req := p.req
+	block := req.Block
+	block.GenStamp = max(req.NewStamp, req.Block.GenStamp)
+
 	switch {
 	case p.isCopy:
 		p.maxLength, err = p.dn.authorizeWrite(block, control.WriteCopy)
-	case q.SmallBlock:
+	case req.SmallBlock:
 		// A small block is sent in a single request, which has no pipeline stage or new generation
 		// stamp.
-		p.maxLength, err = p.dn.authorizeWrite(q.Block, control.WriteCreate, p.dn.ID())
-	case q.Stage == datatransfer.StageSetupCreate:
+		p.maxLength, err = p.dn.authorizeWrite(req.Block, control.WriteCreate, p.dn.ID())
+	case req.Stage == datatransfer.StageSetupCreate:
 		p.maxLength, err = p.dn.authorizeWrite(block, control.WriteCreate, p.dn.ID())
 	default:
 		p.maxLength, err = p.dn.authorizeWrite(block, control.WriteReopen)
@@ -59,39 +60,54 @@ func (p *pipeline) checkAuthorizedLength(length int64) error {
 // would get a new replica. Without block tokens every write is allowed.
 //
 // During a failover it retries, but gives up before the writer would time out.
-func (dn *DataNode) authorizeWrite(b datatransfer.BlockRef, kind control.WriteKind, newNodes ...dfs.DataNodeID) (int64, error) {
+func (dn *DataNode) authorizeWrite(
+	b datatransfer.BlockRef, kind control.WriteKind, newNodes ...dfs.DataNodeID,
+) (int64, error) {
 	if dn.portSecurity == nil {
 		return 0, nil
 	}
+
 	id, err := token.ParseBlockIdentifier(b.Token.Identifier)
 	if err != nil {
 		return 0, err
 	}
-	if id.Modes&copyModes == copyModes {
+	if id.Modes&copyModes == copyModes { // another DataNode has signed the token
 		return 0, nil
 	}
-	req := &control.AuthorizeWriteRequest{PoolID: b.PoolID, Block: b.Block, User: id.User, Kind: kind, Nodes: newNodes}
+
+	req := &control.AuthorizeWriteRequest{
+		PoolID: b.PoolID,
+		Block:  b.Block,
+		User:   id.User,
+		Kind:   kind,
+		Nodes:  newNodes,
+	}
 	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Read/4*3)
 	defer cancel()
+
 	for {
 		maxLength, err := dn.askNameNodesToAuthorizeWrite(ctx, req)
 		if err == nil || dfs.Is(err, dfs.Permission) {
 			return maxLength, err
 		}
 		if backoff.Sleep(ctx, authorizeRetryInterval) != nil {
-			return 0, fmt.Errorf("datanode: no active NameNode has authorized the write of %v: %w", b.Block, err)
+			return 0, fmt.Errorf("datanode: no active NameNode has authorized the write of %v: %w",
+				b.Block, err)
 		}
 	}
 }
 
 // askNameNodesToAuthorizeWrite asks one NameNode after another until one allows or denies the
 // write. It starts with the NameNode that became active most recently.
-func (dn *DataNode) askNameNodesToAuthorizeWrite(ctx context.Context, req *control.AuthorizeWriteRequest) (int64, error) {
+func (dn *DataNode) askNameNodesToAuthorizeWrite(
+	ctx context.Context, req *control.AuthorizeWriteRequest,
+) (int64, error) {
 	var errs []error
 	for _, s := range dn.sessionsByNewestEpoch() {
 		callCtx, cancel := context.WithTimeout(ctx, authorizeCallTimeout)
 		reply, err := s.nn.AuthorizeWrite(callCtx, req)
 		cancel()
+
 		switch {
 		case err == nil:
 			return reply.MaxLength, nil
@@ -107,6 +123,8 @@ func (dn *DataNode) askNameNodesToAuthorizeWrite(ctx context.Context, req *contr
 // became active most recently.
 func (dn *DataNode) sessionsByNewestEpoch() []*session {
 	sessions := slices.Clone(dn.sessions)
-	slices.SortStableFunc(sessions, func(a, b *session) int { return cmp.Compare(b.epochIfNameNodeActive(), a.epochIfNameNodeActive()) })
+	slices.SortStableFunc(sessions, func(a, b *session) int {
+		return cmp.Compare(b.epochIfNameNodeActive(), a.epochIfNameNodeActive())
+	})
 	return sessions
 }

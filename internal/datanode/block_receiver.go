@@ -15,12 +15,12 @@ import (
 
 // The path of a packet through a DataNode:
 //
-//	writer --> readPacketBatch      read all packets that have arrived
-//	           verifyPacket   verify checksums while the data is in the CPU cache
-//	           forwardPackets send to the next node in one write, before the local disk
-//	           Write          write data and checksums to the replica, one write each
-//	           Sync           if the writer requested it
-//	           acks ----> responder: adds this node's status to the downstream ack and sends it upstream
+//	writer --> readPacketBatch   read all packets that have arrived
+//	           verifyPacket      verify checksums while the data is in the CPU cache
+//	           forwardPackets    send to the next node in one write, before the local disk
+//	           Write             write data and checksums to the replica, one write each
+//	           Sync              if the writer requested it
+//	           responder         add this node's status to the downstream ack, and send it upstream
 //
 // Forwarding comes first so that all disks write in parallel, and a pipeline is barely slower than
 // one node.
@@ -60,10 +60,11 @@ type blockReceiver struct {
 	ackWriter    ackWriter
 	upstreamTurn chan struct{} // held while acks are written; capacity 1
 	mirrorDown   atomic.Bool   // the next DataNode in the pipeline is unreachable
-	mirrorHang   *time.Timer   // runs while the responder waits for the next DataNode; owned by the responder
-	batch        []datatransfer.Packet
-	sum          datatransfer.Checksum
-	sums         []byte // reusable buffer for the checksums of packets that are stored in one write
+	// mirrorHang runs while the responder waits for the next DataNode. The responder owns it.
+	mirrorHang *time.Timer
+	batch      []datatransfer.Packet
+	sum        datatransfer.Checksum
+	sums       []byte // reusable buffer for the checksums of packets that are stored in one write
 	// readDeadline and mirrorDeadline are extended only after part of the timeout has elapsed,
 	// because extending them for every packet would be too expensive.
 	readDeadline   time.Time
@@ -82,61 +83,61 @@ type blockReceiver struct {
 //
 // run waits for the other two goroutines before it returns.
 func (p *pipeline) run() error {
-	s := &blockReceiver{
+	receiver := &blockReceiver{
 		pipeline:    p,
 		sum:         p.req.Checksum,
 		acks:        make(chan pendingAck, ackQueueSize),
 		diskLatency: p.dn.latency.latencyMeterForDisk(p.w.Storage()),
 		localWriter: isLocalConn(p.up.Net),
 	}
-	s.upstreamTurn = make(chan struct{}, 1)
+	receiver.upstreamTurn = make(chan struct{}, 1)
 	if !p.isCopy {
-		s.countClientWrite()
+		receiver.countClientWrite()
 	}
 	if len(p.req.Targets) == 1 { // any other DataNode may only be waiting for its own successor
-		s.mirrorLatency = p.dn.latency.latencyMeterForPeer(transferAddr(&p.req.Targets[0].Node))
+		receiver.mirrorLatency = p.dn.latency.latencyMeterForPeer(transferAddr(&p.req.Targets[0].Node))
 	}
 
-	finished := make(chan struct{})
+	responderDone := make(chan struct{})
 	if p.isCopy || p.down == nil {
-		close(finished)
+		close(responderDone)
 	} else {
 		go func() {
-			defer close(finished)
-			s.runResponder()
+			defer close(responderDone)
+			receiver.runResponder()
 		}()
 	}
 
-	watched := make(chan struct{})
-	stopWatch := make(chan struct{})
+	watcherDone := make(chan struct{})
+	stopWatcher := make(chan struct{})
 	go func() {
-		defer close(watched)
+		defer close(watcherDone)
 		select {
 		case <-p.w.Stopped(): // block recovery has taken over the replica; abort the write
-			s.closeConns()
+			receiver.closeConns()
 		case <-p.dn.upgrade.restarting:
 			if !p.isCopy {
-				s.sendRestartNotice()
+				receiver.sendRestartNotice()
 			}
-		case <-stopWatch:
+		case <-stopWatcher:
 		}
 	}()
 
 	// After a checksum error the connections stay open, so that the sender gets that status.
-	err := s.receivePackets()
+	err := receiver.receivePackets()
 	if err != nil && !errors.Is(err, errBadChecksum) {
-		s.closeConns()
+		receiver.closeConns()
 	}
-	close(s.acks)
-	<-finished
-	close(stopWatch)
-	<-watched
+	close(receiver.acks)
+	<-responderDone
+	close(stopWatcher)
+	<-watcherDone
 
 	if p.isCopy {
-		err = s.respondToReplicaCopy(err)
+		err = receiver.respondToReplicaCopy(err)
 	}
 	if errors.Is(err, errBadChecksum) {
-		s.discardRemainingInput()
+		receiver.discardRemainingInput()
 	}
 	return err
 }
@@ -145,7 +146,8 @@ func (p *pipeline) run() error {
 // with unread data would reset it and lose the error response.
 func (r *blockReceiver) discardRemainingInput() {
 	if tcp, ok := r.up.Net.(interface{ CloseWrite() error }); ok && tcp.CloseWrite() == nil {
-		_ = r.up.Net.SetReadDeadline(time.Now().Add(drainTime)) // ignore the error: the next read reports a closed connection
+		// Ignore the error: the next read reports a closed connection.
+		_ = r.up.Net.SetReadDeadline(time.Now().Add(drainTime))
 		_, _ = io.Copy(io.Discard, io.LimitReader(r.up.Net, drainBytes))
 	}
 }
@@ -162,37 +164,46 @@ func (r *blockReceiver) closeConns() {
 // the copy was forwarded to another DataNode, it first waits for that node's status.
 func (r *blockReceiver) respondToReplicaCopy(err error) error {
 	if errors.Is(err, errBadChecksum) {
-		return errors.Join(err, r.dn.sendResponse(r.up, &datatransfer.Response{Status: datatransfer.StatusErrorChecksum}))
+		resp := &datatransfer.Response{Status: datatransfer.StatusErrorChecksum}
+		return errors.Join(err, r.dn.sendResponse(r.up, resp))
 	}
 	if err != nil {
 		return err // the connection is already closed
 	}
+
 	if r.down != nil {
-		_ = r.down.Net.SetReadDeadline(time.Now().Add(r.dn.cfg.Timeouts.Write)) // ignore the error: the next read reports a closed connection
+		// Ignore the error: the next read reports a closed connection.
+		_ = r.down.Net.SetReadDeadline(time.Now().Add(r.dn.cfg.Timeouts.Write))
 		resp, err := r.down.ReadResponse()
 		if err != nil {
-			resp = &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: transferAddr(&r.req.Targets[0].Node), Message: err.Error()}
+			resp = &datatransfer.Response{
+				Status:       datatransfer.StatusError,
+				FirstBadLink: transferAddr(&r.req.Targets[0].Node),
+				Message:      err.Error(),
+			}
 		}
 		if resp.Status != datatransfer.StatusSuccess {
 			return r.dn.sendResponse(r.up, resp)
 		}
 	}
+
 	return r.dn.sendResponse(r.up, &datatransfer.Response{})
 }
 
 // receivePackets verifies, forwards, stores and acknowledges packets up to the last one.
 func (r *blockReceiver) receivePackets() error {
 	for {
-		err := r.readPacketBatch()
-		last, werr := r.forwardAndStorePackets(r.batch)
-		if werr != nil {
-			return werr
+		// The packets that arrived before a read error are still stored.
+		readErr := r.readPacketBatch()
+		sawLastPacket, storeErr := r.forwardAndStorePackets(r.batch)
+		if storeErr != nil {
+			return storeErr
 		}
-		if last {
+		if sawLastPacket {
 			return nil
 		}
-		if err != nil {
-			return err
+		if readErr != nil {
+			return readErr
 		}
 	}
 }
@@ -201,11 +212,12 @@ func (r *blockReceiver) receivePackets() error {
 // a slow disk write is forwarded in one system call. The batch may be non-empty even on error.
 func (r *blockReceiver) readPacketBatch() error {
 	r.batch = r.batch[:0]
+
 	// An idle writer sends a packet only every 30 s, and a pause of 50 s may follow. By default, at
 	// least 84 s remain.
-	limit := r.dn.cfg.Timeouts.Packet
-	if now := time.Now(); now.Add(limit + limit/8).After(r.readDeadline) {
-		r.readDeadline = now.Add(limit + limit/4)
+	timeout := r.dn.cfg.Timeouts.Packet
+	if now := time.Now(); now.Add(timeout + timeout/8).After(r.readDeadline) {
+		r.readDeadline = now.Add(timeout + timeout/4)
 		if err := r.up.Net.SetReadDeadline(r.readDeadline); err != nil {
 			return err
 		}
@@ -213,12 +225,12 @@ func (r *blockReceiver) readPacketBatch() error {
 
 	for {
 		r.batch = append(r.batch, datatransfer.Packet{})
-		p := &r.batch[len(r.batch)-1]
-		if err := r.up.ReadPacket(p); err != nil {
+		packet := &r.batch[len(r.batch)-1]
+		if err := r.up.ReadPacket(packet); err != nil {
 			r.batch = r.batch[:len(r.batch)-1]
 			return err
 		}
-		if p.Last || len(r.batch) == batchsize.Limit(maxPacketsPerBatch) || !r.up.HasBufferedPacket() {
+		if packet.Last || len(r.batch) == batchsize.Limit(maxPacketsPerBatch) || !r.up.HasBufferedPacket() {
 			return nil
 		}
 	}
@@ -227,10 +239,10 @@ func (r *blockReceiver) readPacketBatch() error {
 // forwardAndStorePackets handles a batch of packets up to the first invalid one, which gets an
 // error status and aborts the write.
 func (r *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (sawLastPacket bool, err error) {
-	good := len(batch)
+	validCount := len(batch)
 	for i := range batch {
 		if err = r.verifyPacket(&batch[i]); err != nil {
-			good = i
+			validCount = i
 			break
 		}
 	}
@@ -238,40 +250,43 @@ func (r *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (saw
 	if !r.isCopy {
 		r.dn.parity.RecordClientActivity(time.Now())
 	}
-	verified := batch[:good]
+	verified := batch[:validCount]
 	r.forwardPackets(verified)
 
 	begun := time.Now()
-	if werr := r.storePacketBatch(verified); werr != nil {
-		return false, fmt.Errorf("datanode: store %v: %w", r.w.Block(), werr)
+	if storeErr := r.storePacketBatch(verified); storeErr != nil {
+		return false, fmt.Errorf("datanode: store %v: %w", r.w.Block(), storeErr)
 	}
 
 	// The ack of an hsync or of the last packet promises durability, so the sync comes first. One
 	// sync serves the whole batch.
-	end, sync := r.w.Block().Length, false
+	endOffset, wantsSync := r.w.Block().Length, false
 	for i := range verified {
-		sync = sync || verified[i].Sync
+		wantsSync = wantsSync || verified[i].Sync
 		sawLastPacket = sawLastPacket || verified[i].Last
 	}
-	durable := time.Now()
+
+	syncBegun := time.Now()
 	switch {
 	case sawLastPacket:
-		if ferr := r.finalizeReplica(); ferr != nil {
-			return false, fmt.Errorf("datanode: finalize %v: %w", r.w.Block(), ferr)
+		if finalizeErr := r.finalizeReplica(); finalizeErr != nil {
+			return false, fmt.Errorf("datanode: finalize %v: %w", r.w.Block(), finalizeErr)
 		}
-	case sync:
-		if serr := r.w.Sync(); serr != nil {
-			return false, fmt.Errorf("datanode: sync %v: %w", r.w.Block(), serr)
+	case wantsSync:
+		if syncErr := r.w.Sync(); syncErr != nil {
+			return false, fmt.Errorf("datanode: sync %v: %w", r.w.Block(), syncErr)
 		}
 	}
-	if sawLastPacket || sync {
-		r.dn.counters.Times.Syncs.Add(1, time.Since(durable))
-	}
-	r.diskLatency.add(good, time.Since(begun))
 
-	r.queueAcks(verified, end)
+	if sawLastPacket || wantsSync {
+		r.dn.counters.Times.Syncs.Add(1, time.Since(syncBegun))
+	}
+	r.diskLatency.add(validCount, time.Since(begun))
+
+	r.queueAcks(verified, endOffset)
 	if errors.Is(err, errBadChecksum) && !r.isCopy {
-		r.sendOrQueueAck(pendingAck{seqno: batch[good].Seqno, status: datatransfer.StatusErrorChecksum}, false)
+		ack := pendingAck{seqno: batch[validCount].Seqno, status: datatransfer.StatusErrorChecksum}
+		r.sendOrQueueAck(ack, false)
 	}
 	return sawLastPacket, err
 }
@@ -281,15 +296,16 @@ func (r *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (saw
 func (r *blockReceiver) storePacketBatch(batch []datatransfer.Packet) error {
 	begun, bytes := time.Now(), int64(0)
 	for rest := batch; len(rest) > 0; {
-		p, n := r.sum.MergePackets(rest, r.sums)
-		r.sums, rest = p.Checksums, rest[n:]
-		if len(p.Data) > 0 {
-			if err := r.storePacket(&p); err != nil {
+		merged, count := r.sum.MergePackets(rest, r.sums)
+		r.sums, rest = merged.Checksums, rest[count:]
+		if len(merged.Data) > 0 {
+			if err := r.storePacket(&merged); err != nil {
 				return err
 			}
-			bytes += int64(len(p.Data))
+			bytes += int64(len(merged.Data))
 		}
 	}
+
 	r.countStoredPackets(len(batch), bytes, time.Since(begun))
 	return nil
 }
@@ -305,8 +321,8 @@ func (r *blockReceiver) countStoredPackets(packets int, bytes int64, took time.D
 // checksumTypeMatches reports whether the incoming packets use the replica's checksum type and
 // chunk size.
 func (r *blockReceiver) checksumTypeMatches() bool {
-	typ, per := r.w.Checksum()
-	return typ == r.sum.Type && uint32(per) == r.sum.BytesPer
+	sumType, chunkSize := r.w.Checksum()
+	return sumType == r.sum.Type && uint32(chunkSize) == r.sum.BytesPer
 }
 
 // storePacket writes a packet to the replica, and recomputes the checksums if the replica uses a
@@ -315,55 +331,59 @@ func (r *blockReceiver) checksumTypeMatches() bool {
 //
 // After an append a packet may start inside one of the replica's chunks. The rest of that chunk is
 // written separately.
-func (r *blockReceiver) storePacket(p *datatransfer.Packet) error {
-	at := p.Offset - r.padding
-	if len(p.Checksums) > 0 && r.checksumTypeMatches() && r.padding%int64(r.sum.BytesPer) == 0 {
-		return r.w.Write(at, p.Data, p.Checksums, true)
+func (r *blockReceiver) storePacket(packet *datatransfer.Packet) error {
+	offset := packet.Offset - r.padding
+	if len(packet.Checksums) > 0 && r.checksumTypeMatches() && r.padding%int64(r.sum.BytesPer) == 0 {
+		return r.w.Write(offset, packet.Data, packet.Checksums, true)
 	}
 
-	typ, per := r.w.Checksum()
-	own, head := datatransfer.Checksum{Type: typ, BytesPer: uint32(per)}, 0
-	if in := int(at % int64(per)); in != 0 {
-		head = min(per-in, len(p.Data))
+	sumType, chunkSize := r.w.Checksum()
+	replicaChecksum := datatransfer.Checksum{Type: sumType, BytesPer: uint32(chunkSize)}
+	headLength := 0
+	if inChunk := int(offset % int64(chunkSize)); inChunk != 0 {
+		headLength = min(chunkSize-inChunk, len(packet.Data))
 	}
-	for _, part := range [][]byte{p.Data[:head], p.Data[head:]} {
+
+	for _, part := range [][]byte{packet.Data[:headLength], packet.Data[headLength:]} {
 		if len(part) == 0 {
 			continue
 		}
-		sums := make([]byte, own.Size(len(part)))
-		own.ComputeSums(sums, part)
-		if err := r.w.Write(at, part, sums, true); err != nil {
+		sums := make([]byte, replicaChecksum.Size(len(part)))
+		replicaChecksum.ComputeSums(sums, part)
+		if err := r.w.Write(offset, part, sums, true); err != nil {
 			return err
 		}
-		at += int64(len(part))
+		offset += int64(len(part))
 	}
 	return nil
 }
 
 // verifyPacket validates a packet's length and alignment, and verifies its checksums.
-func (r *blockReceiver) verifyPacket(p *datatransfer.Packet) error {
-	if p.IsHeartbeat() || len(p.Data) == 0 {
+func (r *blockReceiver) verifyPacket(packet *datatransfer.Packet) error {
+	if packet.IsHeartbeat() || len(packet.Data) == 0 {
 		return nil
 	}
-	if err := r.checkAuthorizedLength(p.Offset - r.padding + int64(len(p.Data))); err != nil {
+	if err := r.checkAuthorizedLength(packet.Offset - r.padding + int64(len(packet.Data))); err != nil {
 		return err
 	}
 
 	// A packet that starts inside a checksum chunk, as after an append, must not extend past that
 	// chunk.
-	chunk := int64(r.sum.BytesPer)
-	inChunk := p.Offset % chunk
-	overrunsChunk := inChunk != 0 && inChunk+int64(len(p.Data)) > chunk
+	chunkSize := int64(r.sum.BytesPer)
+	inChunk := packet.Offset % chunkSize
+	overrunsChunk := inChunk != 0 && inChunk+int64(len(packet.Data)) > chunkSize
 	if overrunsChunk && r.sum.Type != dfs.ChecksumNull {
-		return fmt.Errorf("datanode: packet of %d bytes at unaligned %d: %w", len(p.Data), p.Offset, datatransfer.ErrFrame)
+		return fmt.Errorf("datanode: packet of %d bytes at unaligned %d: %w",
+			len(packet.Data), packet.Offset, datatransfer.ErrFrame)
 	}
 
-	if len(p.Checksums) == 0 && r.req.LazyPersist {
+	if len(packet.Checksums) == 0 && r.req.LazyPersist {
 		return nil // lazy-persist writers send no checksums; they are computed when storing
 	}
-	if bad := r.sum.Verify(p.Checksums, p.Data); bad >= 0 {
+	if bad := r.sum.Verify(packet.Checksums, packet.Data); bad >= 0 {
 		r.dn.counters.BadPackets.Add(1)
-		return fmt.Errorf("%w: %v at %d from %v", errBadChecksum, r.req.Block.Block, p.Offset+int64(bad), r.up.Net.RemoteAddr())
+		return fmt.Errorf("%w: %v at %d from %v",
+			errBadChecksum, r.req.Block.Block, packet.Offset+int64(bad), r.up.Net.RemoteAddr())
 	}
 	return nil
 }
@@ -378,36 +398,41 @@ func (r *blockReceiver) forwardPackets(batch []datatransfer.Packet) {
 		return
 	}
 
-	limit := r.dn.cfg.Timeouts.Write
+	timeout := r.dn.cfg.Timeouts.Write
 	if !r.isCopy {
-		limit = r.mirrorTimeout() // or the writer would time out first, and blame this node
+		timeout = r.mirrorTimeout() // or the writer would time out first, and blame this node
 	}
-	if now := time.Now(); now.Add(limit).After(r.mirrorDeadline) {
-		r.mirrorDeadline = now.Add(limit + limit/64)
-		_ = r.down.Net.SetWriteDeadline(r.mirrorDeadline) // ignore the error: the next write reports a closed connection
+	if now := time.Now(); now.Add(timeout).After(r.mirrorDeadline) {
+		r.mirrorDeadline = now.Add(timeout + timeout/64)
+		// Ignore the error: the next write reports a closed connection.
+		_ = r.down.Net.SetWriteDeadline(r.mirrorDeadline)
 	}
 
-	n := 0
+	size := 0
 	for i := range batch {
-		n += len(batch[i].Raw)
+		size += len(batch[i].Raw)
 	}
 	first, begun := batch[0].Raw, time.Now()
-	if _, err := r.down.Write(first[:n:n]); err != nil {
+	if _, err := r.down.Write(first[:size:size]); err != nil {
 		r.handleMirrorFailure(err)
 		return
 	}
-	r.mirrorLatency.add(max(len(batch), n/referencePacketSize), time.Since(begun))
+	r.mirrorLatency.add(max(len(batch), size/referencePacketSize), time.Since(begun))
 }
 
+// handleMirrorFailure stops forwarding to the next node. Only the first call has an effect.
 func (r *blockReceiver) handleMirrorFailure(err error) {
 	if r.mirrorDown.Swap(true) {
 		return
 	}
+
 	r.dn.counters.MirrorFailures.Add(1)
 	if !errors.Is(err, net.ErrClosed) { // otherwise this DataNode has ended the write
 		r.dn.doubtPeer(transferAddr(&r.req.Targets[0].Node))
 	}
-	r.dn.cfg.Log.Info("downstream DataNode in the pipeline failed", "block", r.req.Block.String(), "node", transferAddr(&r.req.Targets[0].Node), "err", err)
+	r.dn.cfg.Log.Info("downstream DataNode in the pipeline failed",
+		"block", r.req.Block.String(), "node", transferAddr(&r.req.Targets[0].Node), "err", err)
+
 	_ = r.down.Close() // closing the mirror connection unblocks the responder
 	if r.dn.isToBlameForMirrors() || r.dn.isCutOff(err) {
 		_ = r.up.Close() // the writer then drops this DataNode; see reportMirrorFailure
@@ -419,18 +444,19 @@ func (r *blockReceiver) queueAcks(batch []datatransfer.Packet, endOffset int64) 
 	if r.isCopy {
 		return
 	}
-	at := int64(-1)
+
+	end := int64(-1)
 	for i := range batch {
-		p := &batch[i]
-		if len(p.Data) > 0 {
-			at = p.Offset - r.padding + int64(len(p.Data))
-		} else if p.Last {
-			at = endOffset
+		packet := &batch[i]
+		if len(packet.Data) > 0 {
+			end = packet.Offset - r.padding + int64(len(packet.Data))
+		} else if packet.Last {
+			end = endOffset
 		}
 
-		ack := pendingAck{seqno: p.Seqno, end: at}
-		if r.dn.cfg.BeforeAck != nil && r.req.Source == nil && !p.IsHeartbeat() {
-			ack.kind = classifyPacket(p, int64(r.sum.BytesPer))
+		ack := pendingAck{seqno: packet.Seqno, end: end}
+		if r.dn.cfg.BeforeAck != nil && r.req.Source == nil && !packet.IsHeartbeat() {
+			ack.kind = classifyPacket(packet, int64(r.sum.BytesPer))
 		}
 		r.sendOrQueueAck(ack, i+1 < len(batch))
 	}
@@ -439,12 +465,12 @@ func (r *blockReceiver) queueAcks(batch []datatransfer.Packet, endOffset int64) 
 // sendOrQueueAck acknowledges a packet. In the middle of a pipeline it queues the ack for the
 // responder goroutine, which waits for the downstream ack. The last DataNode sends the ack
 // directly, which is cheaper than waking the responder.
-func (r *blockReceiver) sendOrQueueAck(p pendingAck, moreFollow bool) {
+func (r *blockReceiver) sendOrQueueAck(ack pendingAck, moreFollow bool) {
 	if r.down == nil {
-		r.sendAck(p, moreFollow)
+		r.sendAck(ack, moreFollow)
 		return
 	}
-	r.acks <- p
+	r.acks <- ack
 }
 
 func (r *blockReceiver) countClientWrite() {

@@ -41,62 +41,65 @@ var (
 )
 
 // serveReadBlock handles READ_BLOCK. The client may close the connection at any time.
-func (dn *DataNode) serveReadBlock(c *datatransfer.Conn, q *datatransfer.ReadRequest) (keepAlive bool, err error) {
-	isBackground := q.Client == reconstruct.ReconstructClient
+func (dn *DataNode) serveReadBlock(
+	conn *datatransfer.Conn, req *datatransfer.ReadRequest,
+) (keepAlive bool, err error) {
+	isBackground := req.Client == reconstruct.ReconstructClient
 	if !isBackground {
 		dn.parity.RecordClientActivity(time.Now())
 	}
 
-	r, err := dn.openOrReconstructBlock(q)
+	source, err := dn.openOrReconstructBlock(req)
 	if err != nil {
-		return true, dn.sendError(c, err)
+		return true, dn.sendError(conn, err)
 	}
-	defer r.Close()
+	defer source.Close()
 
-	typ, per := r.Checksum()
-	sum := datatransfer.Checksum{Type: typ, BytesPer: uint32(per)}
+	sumType, chunkSize := source.Checksum()
+	sum := datatransfer.Checksum{Type: sumType, BytesPer: uint32(chunkSize)}
 	announced := sum
-	if q.NoChecksums {
+	if req.NoChecksums {
 		announced = datatransfer.Checksum{Type: dfs.ChecksumNull, BytesPer: sum.BytesPer}
 	}
-	head, err := datatransfer.AppendResponse(nil, &datatransfer.Response{Read: &datatransfer.ReadInfo{Checksum: announced, ChunkOffset: r.StartOffset()}})
+	info := &datatransfer.ReadInfo{Checksum: announced, ChunkOffset: source.StartOffset()}
+	respHeader, err := datatransfer.AppendResponse(nil, &datatransfer.Response{Read: info})
 	if err != nil {
 		return false, err
 	}
 
-	out := blockSender{
+	sender := blockSender{
 		dn:              dn,
-		c:               c,
-		slot:            dn.tasks.connectionLimitSlot(c.Net),
+		c:               conn,
+		slot:            dn.tasks.connectionLimitSlot(conn.Net),
 		forClient:       !isBackground,
 		background:      isBackground,
 		lastWrite:       time.Now(),
-		flushEachPacket: isBackground || q.Client == reconstruct.DegradedReadClient,
+		flushEachPacket: isBackground || req.Client == reconstruct.DegradedReadClient,
 	}
-	n, err := out.sendBlock(head, r, announced)
-	dn.counters.ReadBytes.Add(int64(n))
-	if isLocalConn(c.Net) {
+	sent, err := sender.sendBlock(respHeader, source, announced)
+	dn.counters.ReadBytes.Add(int64(sent))
+	if isLocalConn(conn.Net) {
 		dn.counters.Clients.LocalReads.Add(1)
-		dn.counters.Clients.LocalReadBytes.Add(int64(n))
+		dn.counters.Clients.LocalReadBytes.Add(int64(sent))
 	}
 
 	// Once the response has begun, closing the connection is the only way to report an error.
-	if err != nil && !out.started {
-		return true, errors.Join(err, dn.sendError(c, err))
+	if err != nil && !sender.started {
+		return true, errors.Join(err, dn.sendError(conn, err))
 	}
 	if err != nil {
 		return false, err
 	}
 
-	if err := c.Net.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
+	if err := conn.Net.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
 		return false, err
 	}
-	st, err := c.ReadClientReadStatus()
+	status, err := conn.ReadClientReadStatus()
 	if err != nil {
 		return false, err
 	}
-	if st == datatransfer.StatusErrorChecksum { // the fault may be the client's or the network's
-		dn.verifySuspectReplica(q.Block.ID)
+	if status == datatransfer.StatusErrorChecksum { // the fault may be the client's or the network's
+		dn.verifySuspectReplica(req.Block.ID)
 	}
 	return true, nil
 }
@@ -117,36 +120,40 @@ type blockSource interface {
 // openOrReconstructBlock opens the requested range of a block. It reads the local replica, and
 // waits for the writer if the replica is still too short. Without a local replica it reconstructs
 // the block from its parity group, if it has one.
-func (dn *DataNode) openOrReconstructBlock(q *datatransfer.ReadRequest) (blockSource, error) {
-	if err := dn.checkBlockPoolID(q.Block); err != nil {
+func (dn *DataNode) openOrReconstructBlock(req *datatransfer.ReadRequest) (blockSource, error) {
+	if err := dn.checkBlockPoolID(req.Block); err != nil {
 		return nil, err
 	}
-	if q.Offset < 0 || q.Length < 0 || q.Offset+q.Length < 0 {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "Offset %d and length %d don't match block %v", q.Offset, q.Length, q.Block.Block)
+	if req.Offset < 0 || req.Length < 0 || req.Offset+req.Length < 0 {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "Offset %d and length %d don't match block %v",
+			req.Offset, req.Length, req.Block.Block)
 	}
 
 	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Visible)
 	defer cancel()
-	acceptsCorrupt := q.NoChecksums && q.Client == datatransfer.UnverifiedClient
-	r, err := dn.state.store.OpenReader(ctx, blockstore.ReadOptions{
-		Block: q.Block.Block, Offset: q.Offset, Length: q.Length,
-		Verify: q.NoChecksums && !acceptsCorrupt, DataOnly: acceptsCorrupt,
-		Exact: q.Client == datatransfer.ExactReplicaClient,
+	acceptsCorrupt := req.NoChecksums && req.Client == datatransfer.UnverifiedClient
+	reader, err := dn.state.store.OpenReader(ctx, blockstore.ReadOptions{
+		Block:    req.Block.Block,
+		Offset:   req.Offset,
+		Length:   req.Length,
+		Verify:   req.NoChecksums && !acceptsCorrupt,
+		DataOnly: acceptsCorrupt,
+		Exact:    req.Client == datatransfer.ExactReplicaClient,
 	})
 	if err == nil {
-		return r, nil
+		return reader, nil
 	}
 
-	if !dn.canServeDegradedRead(q.Block.Block, q.Client, err) {
+	if !dn.canServeDegradedRead(req.Block.Block, req.Client, err) {
 		return nil, err
 	}
 	ctx, cancel = context.WithTimeout(dn.ctx, degradedReadTimeout)
 	defer cancel()
-	d, derr := dn.parity.OpenDegradedReader(ctx, q.Block.Block, q.Offset, q.Length, false)
-	if derr != nil {
-		return nil, derr
+	degraded, degradedErr := dn.parity.OpenDegradedReader(ctx, req.Block.Block, req.Offset, req.Length, false)
+	if degradedErr != nil {
+		return nil, degradedErr
 	}
-	return d, nil
+	return degraded, nil
 }
 
 // degradedReadTimeout limits how long a read of a lost block may wait for reconstruction to start.
@@ -165,8 +172,8 @@ func (dn *DataNode) canServeDegradedRead(b dfs.Block, clientName string, openErr
 		return false
 	}
 
-	x, err := dn.state.store.Lookup(b.ID)
-	return err != nil || x.State == dfs.ReplicaTemporary
+	replica, err := dn.state.store.Lookup(b.ID)
+	return err != nil || replica.State == dfs.ReplicaTemporary
 }
 
 // blockSender sends a replica's data as packets, like BlockSender in HDFS.
@@ -191,55 +198,60 @@ type blockSender struct {
 
 // sendBlock writes the response header, the block's data and the empty last packet. It returns the
 // data's length.
-func (s *blockSender) sendBlock(respHeader []byte, r blockSource, sum datatransfer.Checksum) (sent int64, err error) {
+func (s *blockSender) sendBlock(
+	respHeader []byte, source blockSource, sum datatransfer.Checksum,
+) (sent int64, err error) {
 	pool := &sendPool
-	if r.EndOffset()-r.StartOffset() <= smallBuffer/2 {
+	if source.EndOffset()-source.StartOffset() <= smallBuffer/2 {
 		pool = &smallPool
 	}
-	owner := pool.Get().(*[]byte)
-	defer pool.Put(owner)
+	pooledBuf := pool.Get().(*[]byte)
+	defer pool.Put(pooledBuf)
 
-	chunk := int64(sum.BytesPer)
-	per := max(chunk, packetDataSize/chunk*chunk)
-	if datasasl.IsSASLWrapped(s.c.Net) { // the colinmarc/hdfs Go client needs each packet in one SASL message
-		per, s.flushEachPacket = max(chunk, datasasl.MaxWrapSize/(chunk+4)*chunk), true
+	chunkSize := int64(sum.BytesPer)
+	packetSize := max(chunkSize, packetDataSize/chunkSize*chunkSize)
+	if datasasl.IsSASLWrapped(s.c.Net) {
+		// The colinmarc/hdfs Go client needs each packet in one SASL message.
+		packetSize = max(chunkSize, datasasl.MaxWrapSize/(chunkSize+4)*chunkSize)
+		s.flushEachPacket = true
 	} else if datasasl.UsesAES(s.c.Net) && !s.flushEachPacket && s.limit == nil {
-		per = max(chunk, sendfilePacketSize/chunk*chunk) // use the same packet size as with sendfile
+		// Use the same packet size as with sendfile.
+		packetSize = max(chunkSize, sendfilePacketSize/chunkSize*chunkSize)
 	}
 	if s.packetSize > 0 {
-		per = s.packetSize
+		packetSize = s.packetSize
 	}
 
-	buf := append((*owner)[:0], respHeader...)
-	h := datatransfer.Header{Offset: r.StartOffset()}
-	end := r.EndOffset()
-	if f, ok := r.(*blockstore.Reader); ok && s.canUseSendfile(f, sum) {
+	buf := append((*pooledBuf)[:0], respHeader...)
+	header := datatransfer.Header{Offset: source.StartOffset()}
+	end := source.EndOffset()
+	if replica, ok := source.(*blockstore.Reader); ok && s.canUseSendfile(replica, sum) {
 		defer s.enableNagleAlgorithm()()
-		buf, err = s.sendWithSendfile(buf, f, &h, sum)
+		buf, err = s.sendWithSendfile(buf, replica, &header, sum)
 	}
-	for h.Offset < end && err == nil {
-		buf, err = appendNextPacket(buf, r, &h, min(per, end-h.Offset), sum)
+	for header.Offset < end && err == nil {
+		buf, err = appendNextPacket(buf, source, &header, min(packetSize, end-header.Offset), sum)
 		isFlushDue := len(buf) >= sendBatchSize || s.flushEachPacket || s.limit != nil
-		if err == nil && isFlushDue && h.Offset < end {
+		if err == nil && isFlushDue && header.Offset < end {
 			err = s.flush(buf)
 			buf = buf[:0]
 		}
 	}
 	if err != nil {
-		return h.Offset - r.StartOffset(), err
+		return header.Offset - source.StartOffset(), err
 	}
 
-	h.Last, h.Length = true, 0
-	buf, _, _ = datatransfer.AppendPacket(buf, &h, 0)
-	return h.Offset - r.StartOffset(), s.flush(buf)
+	header.Last, header.Length = true, 0
+	buf, _, _ = datatransfer.AppendPacket(buf, &header, 0)
+	return header.Offset - source.StartOffset(), s.flush(buf)
 }
 
 // canUseSendfile reports whether to send the data from the page cache with sendfile. For small
 // reads the extra system calls cost more than copying.
-func (s *blockSender) canUseSendfile(r *blockstore.Reader, sum datatransfer.Checksum) bool {
+func (s *blockSender) canUseSendfile(source *blockstore.Reader, sum datatransfer.Checksum) bool {
 	isPaced := s.flushEachPacket || s.limit != nil
-	isLarge := r.EndOffset()-r.StartOffset() > packetDataSize
-	return r.CanSendDirect(s.c.Net) && sum.Type != dfs.ChecksumNull && !isPaced && isLarge
+	isLarge := source.EndOffset()-source.StartOffset() > packetDataSize
+	return source.CanSendDirect(s.c.Net) && sum.Type != dfs.ChecksumNull && !isPaced && isLarge
 }
 
 // sendWithSendfile sends all packets except the empty last one, writing the headers from buf and
@@ -247,28 +259,32 @@ func (s *blockSender) canUseSendfile(r *blockstore.Reader, sum datatransfer.Chec
 //
 // With three in-memory DataNodes and one client, this was 1.25 times as fast as copying and used
 // 0.8 times the CPU time. Packets of 64 or 256 KiB were slower.
-func (s *blockSender) sendWithSendfile(buf []byte, r *blockstore.Reader, h *datatransfer.Header, sum datatransfer.Checksum) ([]byte, error) {
-	chunk := int64(sum.BytesPer)
-	per := max(chunk, sendfilePacketSize/chunk*chunk)
-	for end := r.EndOffset(); h.Offset < end; h.Seqno++ {
-		n := min(per, end-h.Offset)
-		h.Length = int32(n)
+func (s *blockSender) sendWithSendfile(
+	buf []byte, source *blockstore.Reader, header *datatransfer.Header, sum datatransfer.Checksum,
+) ([]byte, error) {
+	chunkSize := int64(sum.BytesPer)
+	packetSize := max(chunkSize, sendfilePacketSize/chunkSize*chunkSize)
+
+	for end := source.EndOffset(); header.Offset < end; header.Seqno++ {
+		length := min(packetSize, end-header.Offset)
+		header.Length = int32(length)
 		var sums []byte
-		buf, sums = datatransfer.AppendPacketWithoutData(buf, h, sum.Size(int(n)))
-		if err := r.PeekChecksums(sums); err != nil {
+		buf, sums = datatransfer.AppendPacketWithoutData(buf, header, sum.Size(int(length)))
+		if err := source.PeekChecksums(sums); err != nil {
 			return buf, err
 		}
 		if err := s.flush(buf); err != nil {
 			return buf, err
 		}
 		buf = buf[:0]
+
 		begun := time.Now()
-		if err := r.Send(s.c.Net, n); err != nil {
+		if err := source.Send(s.c.Net, length); err != nil {
 			return buf, err
 		}
 		// Record only the duration of this send. The flush call has already counted the packet.
 		s.dn.counters.Times.Sends.Add(0, time.Since(begun))
-		h.Offset += n
+		header.Offset += length
 	}
 	return buf, nil
 }
@@ -280,7 +296,9 @@ func (s *blockSender) enableNagleAlgorithm() (restore func()) {
 	if !ok || tcp.SetNoDelay(false) != nil {
 		return func() {}
 	}
-	return func() { _ = tcp.SetNoDelay(true) } // ignore the error: the next write reports a closed connection
+
+	// Ignore the error: the next write reports a closed connection.
+	return func() { _ = tcp.SetNoDelay(true) }
 }
 
 // flush writes b to the connection, and is allowed to modify b's contents.
@@ -288,6 +306,7 @@ func (s *blockSender) flush(b []byte) error {
 	if err := s.limit.Wait(s.dn.ctx, len(b)); err != nil {
 		return err
 	}
+
 	s.started = true
 	now := time.Now()
 	switch {
@@ -300,6 +319,7 @@ func (s *blockSender) flush(b []byte) error {
 		now = time.Now()
 		s.lastWrite = now
 	}
+
 	if err := s.c.Net.SetWriteDeadline(now.Add(cmp.Or(s.timeout, s.dn.cfg.Timeouts.Write))); err != nil {
 		return err
 	}
@@ -309,23 +329,28 @@ func (s *blockSender) flush(b []byte) error {
 	return err
 }
 
-// appendNextPacket appends a packet with the next n bytes of r, and advances h past it.
-func appendNextPacket(buf []byte, r blockSource, h *datatransfer.Header, n int64, sum datatransfer.Checksum) ([]byte, error) {
-	h.Length = int32(n)
+// appendNextPacket appends a packet with the next n bytes of source, and advances header past it.
+func appendNextPacket(
+	buf []byte, source blockSource, header *datatransfer.Header, n int64, sum datatransfer.Checksum,
+) ([]byte, error) {
+	header.Length = int32(n)
+
 	// Replicas are read in whole checksum chunks, so the buffer needs space for one extra chunk.
-	if need := len(buf) + maxFrameOverhead + sum.Size(int(n)) + int(n) + int(sum.BytesPer); cap(buf) < need {
+	need := len(buf) + maxFrameOverhead + sum.Size(int(n)) + int(n) + int(sum.BytesPer)
+	if cap(buf) < need {
 		grown := make([]byte, len(buf), need)
 		copy(grown, buf)
 		buf = grown
 	}
 
-	buf, sums, data := datatransfer.AppendPacket(buf, h, sum.Size(int(n)))
+	buf, sums, data := datatransfer.AppendPacket(buf, header, sum.Size(int(n)))
 	padded := (int(n) + int(sum.BytesPer) - 1) / int(sum.BytesPer) * int(sum.BytesPer)
-	at := len(buf) - len(data)
+	dataStart := len(buf) - len(data)
 	if sum.Type == dfs.ChecksumNull {
 		sums = nil
 	}
-	got, err := r.Read(buf[at:at+padded], sums)
+
+	got, err := source.Read(buf[dataStart:dataStart+padded], sums)
 	if errors.Is(err, io.EOF) && got == int(n) {
 		err = nil
 	}
@@ -335,40 +360,50 @@ func appendNextPacket(buf []byte, r blockSource, h *datatransfer.Header, n int64
 	if err != nil {
 		return buf, err
 	}
-	h.Offset += n
-	h.Seqno++
+
+	header.Offset += n
+	header.Seqno++
 	return buf, nil
 }
 
 // serveBlockChecksum handles BLOCK_CHECKSUM. On failure it closes the connection without a
 // response, because one known client ignores the status and would use a wrong checksum.
-func (dn *DataNode) serveBlockChecksum(c *datatransfer.Conn, q *datatransfer.ChecksumRequest) (keepAlive bool, err error) {
-	if err := dn.checkBlockPoolID(q.Block); err != nil {
+func (dn *DataNode) serveBlockChecksum(
+	conn *datatransfer.Conn, req *datatransfer.ChecksumRequest,
+) (keepAlive bool, err error) {
+	if err := dn.checkBlockPoolID(req.Block); err != nil {
 		return false, err
 	}
-	sum, err := dn.parity.LocalBlockChecksum(dn.ctx, q)
-	if err != nil && q.Kind != datatransfer.ChecksumSHA256 && dn.canServeDegradedRead(q.Block.Block, "", err) {
+
+	sum, err := dn.parity.LocalBlockChecksum(dn.ctx, req)
+	if err != nil && req.Kind != datatransfer.ChecksumSHA256 &&
+		dn.canServeDegradedRead(req.Block.Block, "", err) {
 		ctx, cancel := context.WithTimeout(dn.ctx, degradedReadTimeout)
 		defer cancel()
-		sum, err = dn.parity.LostBlockChecksum(ctx, q)
+		sum, err = dn.parity.LostBlockChecksum(ctx, req)
 	}
 	if err != nil {
 		return false, err
 	}
-	return true, dn.sendResponse(c, &datatransfer.Response{Checksum: sum})
+
+	return true, dn.sendResponse(conn, &datatransfer.Response{Checksum: sum})
 }
 
 // serveBlockGroupChecksum handles BLOCK_GROUP_CHECKSUM. On failure it closes the connection, like
 // serveBlockChecksum, and the client tries another DataNode.
-func (dn *DataNode) serveBlockGroupChecksum(c *datatransfer.Conn, q *datatransfer.GroupChecksumRequest) (keepAlive bool, err error) {
-	if err := dn.checkBlockPoolID(q.Group); err != nil {
+func (dn *DataNode) serveBlockGroupChecksum(
+	conn *datatransfer.Conn, req *datatransfer.GroupChecksumRequest,
+) (keepAlive bool, err error) {
+	if err := dn.checkBlockPoolID(req.Group); err != nil {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Write) // no client waits longer than the write timeout
+
+	// No client waits longer than the write timeout.
+	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Write)
 	defer cancel()
-	sum, err := dn.parity.BlockGroupChecksum(ctx, q)
+	sum, err := dn.parity.BlockGroupChecksum(ctx, req)
 	if err != nil {
 		return false, err
 	}
-	return true, dn.sendResponse(c, &datatransfer.Response{Checksum: sum})
+	return true, dn.sendResponse(conn, &datatransfer.Response{Checksum: sum})
 }

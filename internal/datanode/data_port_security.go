@@ -53,7 +53,13 @@ func newDataPortSecurity(cfg SecurityConfig, user string, log *slog.Logger) *dat
 	if !cfg.Tokens {
 		return nil
 	}
-	return &dataPortSecurity{cfg: cfg, user: user, log: log, keysByNameNode: map[string]*token.BlockKeys{}, rejections: map[string]int64{}}
+	return &dataPortSecurity{
+		cfg:            cfg,
+		user:           user,
+		log:            log,
+		keysByNameNode: map[string]*token.BlockKeys{},
+		rejections:     map[string]int64{},
+	}
 }
 
 func (d *dataPortSecurity) settingsToReportToNameNode() control.DataSecurity {
@@ -75,16 +81,21 @@ func (d *dataPortSecurity) currentBlockKeyID(nameNodeAddr string) int32 {
 
 // updateBlockKeys stores the block keys from a NameNode's response; keys is nil if they are
 // unchanged. The active NameNode's keys are used for signing.
-func (d *dataPortSecurity) updateBlockKeys(nameNodeAddr, poolID string, keys *token.BlockKeys, isActive bool) {
+func (d *dataPortSecurity) updateBlockKeys(
+	nameNodeAddr, poolID string, keys *token.BlockKeys, isActive bool,
+) {
 	if d == nil {
 		return
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if keys != nil {
 		d.ring.Add(keys, time.Now())
 		d.keysByNameNode[nameNodeAddr] = keys
 	}
+
+	// A standby's keys sign only if there are no others yet.
 	keys = d.keysByNameNode[nameNodeAddr]
 	if old := d.signer.Load(); keys != nil && (old == nil || isActive && old.BlockKeys != keys) {
 		d.signer.Store(&tokenSigner{keys, poolID})
@@ -96,93 +107,103 @@ func (d *dataPortSecurity) signBlockToken(id dfs.BlockID, modes token.Modes) *df
 	if d == nil {
 		return nil
 	}
-	s := d.signer.Load()
-	if s == nil {
+	signer := d.signer.Load()
+	if signer == nil {
 		return nil
 	}
-	return s.Sign(token.Block{User: d.user, Pool: s.pool, ID: id, Modes: modes}, time.Now(), d.cfg.Protobuf)
+	block := token.Block{User: d.user, Pool: signer.pool, ID: id, Modes: modes}
+	return signer.Sign(block, time.Now(), d.cfg.Protobuf)
 }
 
 // authorizeRequest returns an error unless the request's token permits the operation. An unknown
 // request type has no token and is rejected.
-func (d *dataPortSecurity) authorizeRequest(q datatransfer.Request) error {
+func (d *dataPortSecurity) authorizeRequest(req datatransfer.Request) error {
 	if d == nil {
 		return nil
 	}
-	var b datatransfer.BlockRef
+
+	var block datatransfer.BlockRef
 	var want token.Access
-	switch q := q.(type) {
+	switch req := req.(type) {
 	case *datatransfer.ReadRequest:
-		b, want.Modes = q.Block, token.ModeRead
+		block, want.Modes = req.Block, token.ModeRead
 	case *datatransfer.ChecksumRequest:
-		b, want.Modes = q.Block, token.ModeRead
-		if q.Kind == datatransfer.ChecksumSHA256 { // a SHA-256 checksum is costly, so only DataNodes may request one
+		block, want.Modes = req.Block, token.ModeRead
+		// A SHA-256 checksum is costly, so only DataNodes may request one.
+		if req.Kind == datatransfer.ChecksumSHA256 {
 			want.Modes = control.ChainModes
 		}
 	case *datatransfer.GroupChecksumRequest:
-		return d.authorizeBlockGroupChecksum(q)
+		return d.authorizeBlockGroupChecksum(req)
 	case *datatransfer.WriteRequest:
-		b = q.Block
-		want = token.Access{Modes: token.ModeWrite, Type: q.StorageType, Storage: q.StorageID}
+		block = req.Block
+		want = token.Access{Modes: token.ModeWrite, Type: req.StorageType, Storage: req.StorageID}
 	case *datatransfer.CopyRequest:
-		b, want.Modes = q.Block, token.ModeCopy
+		block, want.Modes = req.Block, token.ModeCopy
 	case *datatransfer.TransferRequest:
-		return d.authorizeTransferBlock(q)
+		return d.authorizeTransferBlock(req)
 	case *datatransfer.ReplaceRequest:
-		b = q.Block
-		want = token.Access{Modes: token.ModeReplace, Type: q.Type, Storage: q.StorageID}
+		block = req.Block
+		want = token.Access{Modes: token.ModeReplace, Type: req.Type, Storage: req.StorageID}
 	case *datatransfer.CustomRequest:
-		return d.authorizeChainedParityRequest(q)
+		return d.authorizeChainedParityRequest(req)
 	case *datatransfer.FDsRequest:
-		b, want.Modes = q.Block, token.ModeRead
+		block, want.Modes = req.Block, token.ModeRead
 	case *datatransfer.ShmRequest, *datatransfer.ReleaseRequest:
 		return nil // the protocol has no token for them, and they access no block
 	case *datatransfer.OtherRequest:
 		return nil // needs no token: the request is answered as unsupported
 	}
-	return d.checkBlockTokenAccess(b, want)
+	return d.checkBlockTokenAccess(block, want)
 }
 
-func (d *dataPortSecurity) checkBlockTokenAccess(b datatransfer.BlockRef, want token.Access) error {
-	want.Pool, want.ID = b.PoolID, b.ID
-	return d.ring.CheckAccess(b.Token, want, time.Now())
+func (d *dataPortSecurity) checkBlockTokenAccess(block datatransfer.BlockRef, want token.Access) error {
+	want.Pool, want.ID = block.PoolID, block.ID
+	return d.ring.CheckAccess(block.Token, want, time.Now())
 }
 
 // authorizeTransferBlock checks that the client's block token allows copying the block, and allows
 // it for each target storage. The target DataNodes can't check this, as they never see that token.
-func (d *dataPortSecurity) authorizeTransferBlock(q *datatransfer.TransferRequest) error {
-	err := d.checkBlockTokenAccess(q.Block, token.Access{Modes: token.ModeCopy})
-	for i := 0; i < len(q.Targets) && err == nil; i++ {
-		err = d.checkBlockTokenAccess(q.Block, token.Access{Modes: token.ModeCopy, Type: q.Targets[i].Type, Storage: q.Targets[i].Storage})
+func (d *dataPortSecurity) authorizeTransferBlock(req *datatransfer.TransferRequest) error {
+	err := d.checkBlockTokenAccess(req.Block, token.Access{Modes: token.ModeCopy})
+	for i := 0; i < len(req.Targets) && err == nil; i++ {
+		want := token.Access{Modes: token.ModeCopy, Type: req.Targets[i].Type, Storage: req.Targets[i].Storage}
+		err = d.checkBlockTokenAccess(req.Block, want)
 	}
 	return err
 }
 
 // authorizeBlockGroupChecksum requires a token for every internal block, because this DataNode
 // reads its local blocks without a further check.
-func (d *dataPortSecurity) authorizeBlockGroupChecksum(q *datatransfer.GroupChecksumRequest) error {
+func (d *dataPortSecurity) authorizeBlockGroupChecksum(req *datatransfer.GroupChecksumRequest) error {
 	read := token.Access{Modes: token.ModeRead}
-	err := d.checkBlockTokenAccess(q.Group, read)
-	for i := 0; i < len(q.Locations) && err == nil; i++ {
-		unit := dfs.Block{ID: q.Group.ID + dfs.BlockID(q.Locations[i].Index)}
-		err = d.checkBlockTokenAccess(datatransfer.BlockRef{PoolID: q.Group.PoolID, Block: unit, Token: q.Locations[i].Token}, read)
+	err := d.checkBlockTokenAccess(req.Group, read)
+	for i := 0; i < len(req.Locations) && err == nil; i++ {
+		internalBlock := datatransfer.BlockRef{
+			PoolID: req.Group.PoolID,
+			Block:  dfs.Block{ID: req.Group.ID + dfs.BlockID(req.Locations[i].Index)},
+			Token:  req.Locations[i].Token,
+		}
+		err = d.checkBlockTokenAccess(internalBlock, read)
 	}
 	return err
 }
 
 // authorizeChainedParityRequest checks a request for the XOR of several blocks. It requires a token
 // for every block, since a caller who knows one block could otherwise recover another from the XOR.
-func (d *dataPortSecurity) authorizeChainedParityRequest(q *datatransfer.CustomRequest) error {
-	req, err := control.DecodeXORChainRequest(q.Body)
+func (d *dataPortSecurity) authorizeChainedParityRequest(req *datatransfer.CustomRequest) error {
+	chain, err := control.DecodeXORChainRequest(req.Body)
 	if err != nil {
+		// A malformed request counts as one without a token.
 		return d.checkBlockTokenAccess(datatransfer.BlockRef{}, token.Access{})
 	}
-	for i := range req.Sources {
-		b := datatransfer.BlockRef{PoolID: req.PoolID, Block: req.Sources[i].Block}
-		if i < len(req.Tokens) {
-			b.Token = req.Tokens[i]
+
+	for i := range chain.Sources {
+		block := datatransfer.BlockRef{PoolID: chain.PoolID, Block: chain.Sources[i].Block}
+		if i < len(chain.Tokens) {
+			block.Token = chain.Tokens[i]
 		}
-		if err := d.checkBlockTokenAccess(b, token.Access{Modes: control.ChainModes}); err != nil {
+		if err := d.checkBlockTokenAccess(block, token.Access{Modes: control.ChainModes}); err != nil {
 			return err
 		}
 	}
@@ -200,14 +221,15 @@ func (d *dataPortSecurity) Password(identifier []byte) (user string, password []
 }
 
 // AuthorizeVisibleLength returns an error unless the caller has a token to read the block.
-func (d *dataPortSecurity) AuthorizeVisibleLength(c *protocol.Caller, pool string, id dfs.BlockID) error {
-	b := datatransfer.BlockRef{PoolID: pool, Block: dfs.Block{ID: id}}
-	if c.Auth != nil {
-		b.Token = c.Auth.Token
+func (d *dataPortSecurity) AuthorizeVisibleLength(caller *protocol.Caller, pool string, id dfs.BlockID) error {
+	block := datatransfer.BlockRef{PoolID: pool, Block: dfs.Block{ID: id}}
+	if caller.Auth != nil {
+		block.Token = caller.Auth.Token
 	}
-	err := d.checkBlockTokenAccess(b, token.Access{Modes: token.ModeRead})
+
+	err := d.checkBlockTokenAccess(block, token.Access{Modes: token.ModeRead})
 	if err != nil {
-		d.RecordRejection("getReplicaVisibleLength", c.Addr, err)
+		d.RecordRejection("getReplicaVisibleLength", caller.Addr, err)
 	}
 	return errors.Unwrap(err)
 }
@@ -218,11 +240,13 @@ func (d *dataPortSecurity) RecordRejection(op string, peer any, err error) {
 	if r, ok := errors.AsType[*token.RejectedError](err); ok {
 		cause = string(r.Cause)
 	}
+
 	d.mu.Lock()
 	d.rejections[cause]++
 	d.mu.Unlock()
 	if d.logLimiter.Allow() {
-		d.log.Warn("access denied", "op", op, "peer", peer, "cause", cause, "err", netlimit.TruncateForLog(err.Error()))
+		d.log.Warn("access denied",
+			"op", op, "peer", peer, "cause", cause, "err", netlimit.TruncateForLog(err.Error()))
 	}
 }
 
@@ -244,16 +268,21 @@ const tokenErrorTimeout = saslHandshakeTimeout
 
 // checkBlockToken reports whether the request's block token is valid, and sends an error response
 // if not. The response names this DataNode, so that a writer learns which node rejected it.
-func (dn *DataNode) checkBlockToken(c *datatransfer.Conn, q datatransfer.Request) bool {
-	err := dn.portSecurity.authorizeRequest(q)
+func (dn *DataNode) checkBlockToken(conn *datatransfer.Conn, req datatransfer.Request) bool {
+	err := dn.portSecurity.authorizeRequest(req)
 	if err == nil {
 		return true
 	}
-	dn.portSecurity.RecordRejection(q.Op().String(), c.Net.RemoteAddr(), err)
+
+	dn.portSecurity.RecordRejection(req.Op().String(), conn.Net.RemoteAddr(), err)
 	self := dn.ID()
-	if c.Net.SetWriteDeadline(time.Now().Add(tokenErrorTimeout)) == nil {
+	if conn.Net.SetWriteDeadline(time.Now().Add(tokenErrorTimeout)) == nil {
 		// The connection is closed whether or not the send succeeds.
-		_ = c.SendResponse(&datatransfer.Response{Status: datatransfer.StatusErrorToken, FirstBadLink: transferAddr(&self), Message: errorMessage(err)})
+		_ = conn.SendResponse(&datatransfer.Response{
+			Status:       datatransfer.StatusErrorToken,
+			FirstBadLink: transferAddr(&self),
+			Message:      errorMessage(err),
+		})
 	}
 	return false
 }
@@ -267,6 +296,7 @@ func (d *dataPortSecurity) Accept(nc net.Conn, port uint16) (net.Conn, error) {
 	if d == nil || !d.cfg.Transfer.RequiresHandshake(port) || isDomainSocket(nc) {
 		return nc, nil
 	}
+
 	if err := nc.SetDeadline(time.Now().Add(saslHandshakeTimeout)); err != nil {
 		return nil, err
 	}
@@ -274,13 +304,17 @@ func (d *dataPortSecurity) Accept(nc net.Conn, port uint16) (net.Conn, error) {
 	if err == nil {
 		return secured, nc.SetDeadline(time.Time{})
 	}
-	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // don't log EOF: health checks connect and then just disconnect
+
+	// Don't log EOF: health checks connect and then just disconnect.
+	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 		d.RecordRejection("SASL", nc.RemoteAddr(), err)
 	}
+
 	// Send an error response to a client that skipped SASL. The exception is BLOCK_CHECKSUM,
 	// because one known client would mistake the error response for a checksum.
 	skipped, ok := errors.AsType[*datasasl.NoHandshakeError](err)
-	if ok && skipped.First[1] == datatransfer.Version && datatransfer.Op(skipped.First[2]) != datatransfer.OpBlockChecksum {
+	if ok && skipped.First[1] == datatransfer.Version &&
+		datatransfer.Op(skipped.First[2]) != datatransfer.OpBlockChecksum {
 		resp := &datatransfer.Response{Status: datatransfer.StatusError, Message: err.Error()}
 		_ = datatransfer.NewConn(nc).SendResponse(resp) // the connection is about to be closed
 	}
@@ -290,26 +324,34 @@ func (d *dataPortSecurity) Accept(nc net.Conn, port uint16) (net.Conn, error) {
 // clientSASLHandshake authenticates to another DataNode, if the settings require it, and closes nc
 // on failure or when ctx is done. The token it presents permits no operation, so it is useless to a
 // rogue server that a client has named as the next DataNode.
-func (d *dataPortSecurity) clientSASLHandshake(ctx context.Context, nc net.Conn, addr string) (secured net.Conn, err error) {
+func (d *dataPortSecurity) clientSASLHandshake(
+	ctx context.Context, nc net.Conn, addr string,
+) (secured net.Conn, err error) {
 	if d == nil {
 		return nc, nil
 	}
+
 	_, port, _ := net.SplitHostPort(addr) // cannot fail: addr has already been dialed
-	if n, err := strconv.ParseUint(port, 10, 16); err == nil && !d.cfg.Transfer.RequiresHandshake(uint16(n)) && !d.cfg.Transfer.RequiresSecurityLayer() {
+	if n, err := strconv.ParseUint(port, 10, 16); err == nil &&
+		!d.cfg.Transfer.RequiresHandshake(uint16(n)) && !d.cfg.Transfer.RequiresSecurityLayer() {
 		return nc, nil
 	}
-	stop := context.AfterFunc(ctx, func() { _ = nc.Close() }) // closing the connection interrupts the handshake
-	switch s := d.signer.Load(); {
-	case s == nil:
+
+	// Closing the connection interrupts the handshake.
+	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
+	switch signer := d.signer.Load(); {
+	case signer == nil:
 		err = dfs.Errorf(dfs.Unavailable, "this DataNode has no block keys yet")
 	case d.cfg.Transfer.Encrypt:
-		secured, err = datasasl.ConnectWithEncryptionKey(nc, s.NewDataEncryptionKey(s.pool, "", time.Now()))
+		key := signer.NewDataEncryptionKey(signer.pool, "", time.Now())
+		secured, err = datasasl.ConnectWithEncryptionKey(nc, key)
 	default:
 		secured, err = datasasl.ConnectWithBlockToken(nc, d.signBlockToken(0, 0), d.cfg.Transfer.Levels)
 	}
 	if !stop() {
 		return nil, ctx.Err()
 	}
+
 	if err != nil {
 		_ = nc.Close() // no data was sent, so a close error is harmless
 		// Don't wrap the SASL error: callers would take its error code for a problem with the

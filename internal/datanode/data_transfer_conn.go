@@ -15,7 +15,8 @@ import (
 // client with a wrong address would otherwise read another file's data.
 func (dn *DataNode) checkBlockPoolID(b datatransfer.BlockRef) error {
 	if b.PoolID != dn.state.cluster.PoolID {
-		return dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s: this DataNode serves %s", b.PoolID, dn.state.cluster.PoolID)
+		return dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s: this DataNode serves %s",
+			b.PoolID, dn.state.cluster.PoolID)
 	}
 	return nil
 }
@@ -77,14 +78,17 @@ func (dn *DataNode) dialForRepair(ctx context.Context, addr string) (net.Conn, e
 func (dn *DataNode) dial(ctx context.Context, addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	endExchange := dn.watchExchange(addr)
 	nc, err := dn.cfg.Dial(ctx, addr)
 	if err == nil {
 		nc, err = dn.portSecurity.clientSASLHandshake(ctx, nc, addr)
 	}
-	if endExchange(err); err != nil {
+	endExchange(err)
+	if err != nil {
 		return nil, err
 	}
+
 	if !dn.tasks.addConn(nc, dn.tasks.slots.AcquireOutbound(nc)) {
 		_ = nc.Close() // a close error is harmless: the connection was never used
 		return nil, dfs.Errorf(dfs.Canceled, "DataNode is closing")

@@ -27,6 +27,7 @@ func (dn *DataNode) Serve(nc net.Conn) bool {
 		_ = nc.Close() // a close error is harmless: the connection was never served
 		return true
 	}
+
 	started := dn.tasks.trySpawn(func() {
 		secured, err := dn.portSecurity.Accept(nc, dn.cfg.Address.XferPort)
 		if err != nil {
@@ -91,15 +92,16 @@ func blockOfRequest(q datatransfer.Request) dfs.BlockID {
 // serveConn handles the operations of one connection until one of them closes it. Readers reuse
 // connections. A write closes its connection, and HDFS clients wait for that.
 func (dn *DataNode) serveConn(nc net.Conn, slot *netlimit.Slot) {
-	c := datatransfer.NewConn(nc)
-	c.Budget = dn.cfg.Budget
-	defer c.ReleaseBuffer()
-	wait := dn.cfg.Timeouts.Read
+	conn := datatransfer.NewConn(nc)
+	conn.Budget = dn.cfg.Budget
+	defer conn.ReleaseBuffer()
+
+	readTimeout := dn.cfg.Timeouts.Read
 	for {
-		if nc.SetReadDeadline(time.Now().Add(wait)) != nil {
+		if nc.SetReadDeadline(time.Now().Add(readTimeout)) != nil {
 			return
 		}
-		q, err := c.ReadOp()
+		req, err := conn.ReadOp()
 		if err != nil {
 			if errors.Is(err, datatransfer.ErrFrame) {
 				dn.counters.Malformed.Add(1)
@@ -107,87 +109,99 @@ func (dn *DataNode) serveConn(nc net.Conn, slot *netlimit.Slot) {
 			}
 			return
 		}
-		if !dn.checkBlockToken(c, q) {
+
+		if !dn.checkBlockToken(conn, req) {
 			return
 		}
+
 		// Protect the connection from being closed to make room for new ones. A read lifts this
 		// protection later if its client stalls.
-		if !slot.Admit(isReplicationRequest(q), netlimit.Forever) {
-			_ = dn.sendResponse(c, TooManyStreamsResponse()) // ignore send errors: the connection is about to be closed
+		if !slot.Admit(isReplicationRequest(req), netlimit.Forever) {
+			// Ignore send errors: the connection is about to be closed.
+			_ = dn.sendResponse(conn, TooManyStreamsResponse())
 			return
 		}
-		if isShortCircuitOp(q.Op()) {
+		if isShortCircuitOp(req.Op()) {
 			slot.DeferEviction(0)
 		}
-		if q.Op() == datatransfer.OpRequestShm {
-			dn.serveRequestShm(c)
+		if req.Op() == datatransfer.OpRequestShm {
+			dn.serveRequestShm(conn)
 			return
 		}
-		dn.tasks.setBlock(nc, blockOfRequest(q))
+
+		dn.tasks.setBlock(nc, blockOfRequest(req))
 		start := time.Now()
-		keepAlive, err := dn.serveOp(c, q)
-		dn.recordOp(c, q.Op(), start, err)
+		keepAlive, err := dn.serveOp(conn, req)
+		dn.recordOp(conn, req.Op(), start, err)
 		if !keepAlive {
 			return
 		}
+
 		slot.MarkIdle()
-		c.ReleaseBufferIfEmpty()
-		wait = dn.cfg.Timeouts.KeepAlive
+		conn.ReleaseBufferIfEmpty()
+		readTimeout = dn.cfg.Timeouts.KeepAlive
 	}
 }
 
 // recordOp passes a finished operation to Config.Observe, and logs its failure.
-func (dn *DataNode) recordOp(c *datatransfer.Conn, op datatransfer.Op, start time.Time, err error) {
+func (dn *DataNode) recordOp(conn *datatransfer.Conn, op datatransfer.Op, start time.Time, err error) {
 	if isDisconnect(err) {
 		err = nil
 	}
 	dn.cfg.Observe(op, time.Since(start), err)
 	if err != nil {
-		dn.cfg.Log.Info("stream failed", "op", op.String(), "peer", c.Net.RemoteAddr(), "err", err)
+		dn.cfg.Log.Info("stream failed", "op", op.String(), "peer", conn.Net.RemoteAddr(), "err", err)
 	}
 }
 
 // TooManyStreamsResponse returns the error response sent when the DataNode has too many data
 // transfer connections.
 func TooManyStreamsResponse() *datatransfer.Response {
-	return &datatransfer.Response{Status: datatransfer.StatusError, Message: "too many connections: the DataNode has reached dfs.datanode.max.transfer.threads"}
+	return &datatransfer.Response{
+		Status:  datatransfer.StatusError,
+		Message: "too many connections: the DataNode has reached dfs.datanode.max.transfer.threads",
+	}
 }
 
 // serveOp handles one operation. keepAlive reports whether the connection can be reused.
-func (dn *DataNode) serveOp(c *datatransfer.Conn, q datatransfer.Request) (keepAlive bool, err error) {
+func (dn *DataNode) serveOp(conn *datatransfer.Conn, req datatransfer.Request) (keepAlive bool, err error) {
 	// The domain socket has no SASL, so it serves no more than clients need.
-	if isDomainSocket(c.Net) && q.Op() != datatransfer.OpReadBlock && !isShortCircuitOp(q.Op()) {
-		return false, dn.sendError(c, dfs.Errorf(dfs.Unsupported, "%v requires TCP", q.Op()))
+	if isDomainSocket(conn.Net) && req.Op() != datatransfer.OpReadBlock && !isShortCircuitOp(req.Op()) {
+		return false, dn.sendError(conn, dfs.Errorf(dfs.Unsupported, "%v requires TCP", req.Op()))
 	}
-	if err := resizeSendBuffer(c.Net, q.Op()); err != nil {
+	if err := resizeSendBuffer(conn.Net, req.Op()); err != nil {
 		return false, err
 	}
-	switch q := q.(type) {
+
+	switch req := req.(type) {
 	case *datatransfer.FDsRequest:
-		err := dn.serveRequestFDs(c, q)
+		err := dn.serveRequestFDs(conn, req)
 		return err == nil, err
 	case *datatransfer.ReleaseRequest:
-		err := dn.serveReleaseFDs(c, q)
+		err := dn.serveReleaseFDs(conn, req)
 		return err == nil, err
 	case *datatransfer.ReadRequest:
-		return dn.serveReadBlock(c, q)
+		return dn.serveReadBlock(conn, req)
 	case *datatransfer.WriteRequest:
-		if q.SmallBlock {
-			return dn.serveSmallBlockWrite(c, q)
+		if req.SmallBlock {
+			return dn.serveSmallBlockWrite(conn, req)
 		}
-		return false, dn.serveWriteBlock(c, q)
+		return false, dn.serveWriteBlock(conn, req)
 	case *datatransfer.CustomRequest:
-		return dn.serveChainedParityRequest(c, q)
+		return dn.serveChainedParityRequest(conn, req)
 	case *datatransfer.ChecksumRequest:
-		return dn.serveBlockChecksum(c, q)
+		return dn.serveBlockChecksum(conn, req)
 	case *datatransfer.GroupChecksumRequest:
-		return dn.serveBlockGroupChecksum(c, q)
+		return dn.serveBlockGroupChecksum(conn, req)
 	case *datatransfer.ReplaceRequest:
-		return false, dn.serveReplaceBlock(c, q)
+		return false, dn.serveReplaceBlock(conn, req)
 	case *datatransfer.CopyRequest:
-		return false, dn.serveCopyBlock(c, q)
+		return false, dn.serveCopyBlock(conn, req)
 	case *datatransfer.TransferRequest:
-		return dn.serveTransferBlock(c, q)
+		return dn.serveTransferBlock(conn, req)
 	}
-	return false, dn.sendResponse(c, &datatransfer.Response{Status: datatransfer.StatusUnsupported, Message: q.Op().String() + " is not supported"})
+	return false, dn.sendResponse(conn, &datatransfer.Response{
+		Status:  datatransfer.StatusUnsupported,
+		Message: req.Op().String() + " is not supported",
+	})
 }

@@ -16,7 +16,8 @@ const (
 // from which some subtract the header and the checksums.
 const minFullPacketBytes = 63 << 10
 
-// classifyPacket infers a packet's kind from its size, because the protocol does not mark an hflush.
+// classifyPacket infers a packet's kind from its size, because the protocol does not mark an
+// hflush.
 func classifyPacket(p *datatransfer.Packet, chunkSize int64) PacketKind {
 	startsInChunk := p.Offset%chunkSize != 0 // as after an append; it cannot go beyond that chunk
 	endsWithChunk := (p.Offset+int64(len(p.Data)))%chunkSize == 0

@@ -75,134 +75,144 @@ func isDomainSocket(nc net.Conn) bool {
 }
 
 // serveRequestFDs handles REQUEST_SHORT_CIRCUIT_FDS.
-func (dn *DataNode) serveRequestFDs(c *datatransfer.Conn, q *datatransfer.FDsRequest) error {
-	if !isDomainSocket(c.Net) {
+func (dn *DataNode) serveRequestFDs(conn *datatransfer.Conn, req *datatransfer.FDsRequest) error {
+	if !isDomainSocket(conn.Net) {
 		const message = "You cannot pass file descriptors over anything but a UNIX domain socket."
-		return dn.sendError(c, dfs.Errorf(dfs.IllegalArgument, message))
+		return dn.sendError(conn, dfs.Errorf(dfs.IllegalArgument, message))
 	}
 	if dn.shmSlots == nil {
-		return dn.sendError(c, dfs.Errorf(dfs.Unsupported, shortCircuitDisabled))
+		return dn.sendError(conn, dfs.Errorf(dfs.Unsupported, shortCircuitDisabled))
 	}
-	if q.Slot != nil {
-		if err := dn.shmSlots.Register(*q.Slot, q.Block.ID); err != nil {
-			return dn.sendError(c, err)
+
+	if req.Slot != nil {
+		if err := dn.shmSlots.Register(*req.Slot, req.Block.ID); err != nil {
+			return dn.sendError(conn, err)
 		}
 	}
+
 	// Eviction would not free the descriptors of a request that is waiting for a disk.
-	connSlot := dn.tasks.connectionLimitSlot(c.Net)
+	connSlot := dn.tasks.connectionLimitSlot(conn.Net)
 	connSlot.DeferEviction(netlimit.Forever)
-	files, err := dn.openSharedFiles(q)
+	files, err := dn.openSharedFiles(req)
 	connSlot.DeferEviction(0)
 	if err != nil {
-		dn.shmSlots.Abandon(q.Slot)
+		dn.shmSlots.Abandon(req.Slot)
 		dn.counters.ShortCircuitRefusals.Add(1)
 		// After any other error response, Hadoop's client would use TCP for all blocks for ten
 		// minutes. Even a missing replica is normal here, in a degraded read.
-		return dn.sendResponse(c, &datatransfer.Response{
+		return dn.sendResponse(conn, &datatransfer.Response{
 			Status:        datatransfer.StatusUnsupported,
 			Message:       errorMessage(err),
 			ReplicaFormat: datatransfer.ReplicaFormat,
 		})
 	}
 	defer files.Close()
+
 	dn.parity.RecordClientActivity(time.Now())
 	dn.counters.ShortCircuitOpens.Add(1)
-	err = dn.sendSharedFiles(c, files, q.Receipt)
+	err = dn.sendSharedFiles(conn, files, req.Receipt)
 	if err != nil {
-		dn.shmSlots.Abandon(q.Slot)
+		dn.shmSlots.Abandon(req.Slot)
 	}
 	return err
 }
 
-func (dn *DataNode) openSharedFiles(q *datatransfer.FDsRequest) (*blockstore.SharedFiles, error) {
-	if q.MaxFormat < datatransfer.ReplicaFormat {
+func (dn *DataNode) openSharedFiles(req *datatransfer.FDsRequest) (*blockstore.SharedFiles, error) {
+	if req.MaxFormat < datatransfer.ReplicaFormat {
 		return nil, fmt.Errorf("Your client is too old to read this block!  Its format version "+
 			"is %d, but the highest format version you can read is %d",
-			datatransfer.ReplicaFormat, q.MaxFormat)
+			datatransfer.ReplicaFormat, req.MaxFormat)
 	}
-	if err := dn.checkBlockPoolID(q.Block); err != nil {
+	if err := dn.checkBlockPoolID(req.Block); err != nil {
 		return nil, err
 	}
-	files, err := dn.state.store.OpenSharedFiles(q.Block.Block)
+
+	files, err := dn.state.store.OpenSharedFiles(req.Block.Block)
 	if dfs.Is(err, dfs.ReplicaNotFound) {
-		return nil, fmt.Errorf("No data exists for block %s:%v", q.Block.PoolID, q.Block.Block)
+		return nil, fmt.Errorf("No data exists for block %s:%v", req.Block.PoolID, req.Block.Block)
 	}
 	return files, err
 }
 
 // sendSharedFiles sends the response and the descriptors, and waits for the receipt if one is due.
 func (dn *DataNode) sendSharedFiles(
-	c *datatransfer.Conn, files *blockstore.SharedFiles, wantReceipt bool,
+	conn *datatransfer.Conn, files *blockstore.SharedFiles, wantReceipt bool,
 ) error {
-	err := dn.sendResponse(c, &datatransfer.Response{ReplicaFormat: datatransfer.ReplicaFormat})
+	err := dn.sendResponse(conn, &datatransfer.Response{ReplicaFormat: datatransfer.ReplicaFormat})
 	if err != nil {
 		return err
 	}
-	socket := c.Net.(*net.UnixConn)
+
+	socket := conn.Net.(*net.UnixConn)
 	if !wantReceipt {
 		return shortcircuit.SendFiles(socket, 0, files.Data, files.Meta)
 	}
+
 	if err := shortcircuit.SendFiles(socket, 1, files.Data, files.Meta); err != nil {
 		return err
 	}
 	if err := socket.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
 		return err
 	}
-	_, err = c.ReadByte()
+	_, err = conn.ReadByte()
 	return err
 }
 
 // serveReleaseFDs handles RELEASE_SHORT_CIRCUIT_FDS.
-func (dn *DataNode) serveReleaseFDs(c *datatransfer.Conn, q *datatransfer.ReleaseRequest) error {
+func (dn *DataNode) serveReleaseFDs(conn *datatransfer.Conn, req *datatransfer.ReleaseRequest) error {
 	if dn.shmSlots == nil {
-		return dn.sendShmError(c, datatransfer.StatusUnsupported, shortCircuitDisabled)
+		return dn.sendShmError(conn, datatransfer.StatusUnsupported, shortCircuitDisabled)
 	}
-	if err := dn.shmSlots.Release(q.Slot); err != nil {
-		return dn.sendShmError(c, datatransfer.StatusErrorInvalid, err.Error())
+	if err := dn.shmSlots.Release(req.Slot); err != nil {
+		return dn.sendShmError(conn, datatransfer.StatusErrorInvalid, err.Error())
 	}
-	return dn.sendShmResponse(c, &datatransfer.ShmResponse{})
+	return dn.sendShmResponse(conn, &datatransfer.ShmResponse{})
 }
 
 // serveRequestShm handles REQUEST_SHORT_CIRCUIT_SHM. It returns when the connection has closed.
-func (dn *DataNode) serveRequestShm(c *datatransfer.Conn) {
+func (dn *DataNode) serveRequestShm(conn *datatransfer.Conn) {
 	start := time.Now()
-	segment, err := dn.sendNewSegment(c)
-	dn.recordOp(c, datatransfer.OpRequestShm, start, err)
+	segment, err := dn.sendNewSegment(conn)
+	dn.recordOp(conn, datatransfer.OpRequestShm, start, err)
 	if segment == nil {
 		return
 	}
 	defer dn.shmSlots.RemoveSegment(segment)
-	if err != nil || c.Net.SetReadDeadline(time.Time{}) != nil {
+
+	if err != nil || conn.Net.SetReadDeadline(time.Time{}) != nil {
 		return
 	}
+
 	// The connection carries no data, so block placement must not count it as load.
 	dn.tasks.streams.Add(-1)
 	defer dn.tasks.streams.Add(1)
-	_, _ = c.ReadByte() // any outcome ends the segment
+	_, _ = conn.ReadByte() // any outcome ends the segment
 }
 
 // sendNewSegment returns the segment that it has created, if any, even if sending fails.
-func (dn *DataNode) sendNewSegment(c *datatransfer.Conn) (*shortcircuit.Segment, error) {
-	socket, ok := c.Net.(*net.UnixConn)
+func (dn *DataNode) sendNewSegment(conn *datatransfer.Conn) (*shortcircuit.Segment, error) {
+	socket, ok := conn.Net.(*net.UnixConn)
 	if !ok {
-		return nil, dn.sendShmError(c, datatransfer.StatusErrorInvalid, fmt.Sprintf(
+		return nil, dn.sendShmError(conn, datatransfer.StatusErrorInvalid, fmt.Sprintf(
 			"Bad request from %v: must request a shared memory segment over a UNIX domain socket.",
-			c.Net.RemoteAddr()))
+			conn.Net.RemoteAddr()))
 	}
 	if dn.shmSlots == nil {
-		return nil, dn.sendShmError(c, datatransfer.StatusUnsupported, shortCircuitDisabled)
+		return nil, dn.sendShmError(conn, datatransfer.StatusUnsupported, shortCircuitDisabled)
 	}
+
 	segment, file, err := dn.shmSlots.CreateSegment(socket, dn.newSegmentPinner(socket))
 	if err != nil {
 		err = dfs.Errorf(dfs.Other, "cannot create a shared memory segment: %v", err)
-		return nil, errors.Join(err, dn.sendShmError(c, datatransfer.StatusError, err.Error()))
+		return nil, errors.Join(err, dn.sendShmError(conn, datatransfer.StatusError, err.Error()))
 	}
 	defer file.Close()
+
 	raw, err := file.SyscallConn()
 	if err != nil {
 		return segment, err
 	}
-	if err := dn.sendShmResponse(c, &datatransfer.ShmResponse{ID: &segment.ID}); err != nil {
+	if err := dn.sendShmResponse(conn, &datatransfer.ShmResponse{ID: &segment.ID}); err != nil {
 		return segment, err
 	}
 	return segment, shortcircuit.SendFiles(socket, 0, raw)
@@ -212,16 +222,16 @@ func (dn *DataNode) sendNewSegment(c *datatransfer.Conn) (*shortcircuit.Segment,
 // the segment has registered slots. The connection itself always looks idle. Only half of the
 // connections can be pinned, so that there is room for the requests that release slots.
 func (dn *DataNode) newSegmentPinner(nc net.Conn) func(slots int) {
-	t := &dn.tasks
-	connSlot := t.connectionLimitSlot(nc)
+	tasks := &dn.tasks
+	connSlot := tasks.connectionLimitSlot(nc)
 	isPinned := false
 	return func(slots int) {
 		if isPinned {
-			t.pinnedSegments--
+			tasks.pinnedSegments--
 		}
-		isPinned = slots > 0 && t.pinnedSegments < t.socketSlots.Max()/2
+		isPinned = slots > 0 && tasks.pinnedSegments < tasks.socketSlots.Max()/2
 		if isPinned {
-			t.pinnedSegments++
+			tasks.pinnedSegments++
 			connSlot.DeferEviction(netlimit.Forever)
 		} else {
 			connSlot.DeferEviction(0)
@@ -229,15 +239,15 @@ func (dn *DataNode) newSegmentPinner(nc net.Conn) func(slots int) {
 	}
 }
 
-func (dn *DataNode) sendShmError(c *datatransfer.Conn, s datatransfer.Status, text string) error {
-	return dn.sendShmResponse(c, &datatransfer.ShmResponse{Status: s, Message: text})
+func (dn *DataNode) sendShmError(conn *datatransfer.Conn, status datatransfer.Status, text string) error {
+	return dn.sendShmResponse(conn, &datatransfer.ShmResponse{Status: status, Message: text})
 }
 
-func (dn *DataNode) sendShmResponse(c *datatransfer.Conn, resp *datatransfer.ShmResponse) error {
-	if err := c.Net.SetWriteDeadline(time.Now().Add(dn.cfg.Timeouts.Write)); err != nil {
+func (dn *DataNode) sendShmResponse(conn *datatransfer.Conn, resp *datatransfer.ShmResponse) error {
+	if err := conn.Net.SetWriteDeadline(time.Now().Add(dn.cfg.Timeouts.Write)); err != nil {
 		return err
 	}
-	return c.SendShmResponse(resp)
+	return conn.SendShmResponse(resp)
 }
 
 func isShortCircuitOp(op datatransfer.Op) bool {

@@ -42,25 +42,29 @@ type pipeline struct {
 func transferAddr(id *dfs.DataNodeID) string { return id.TransferAddr() }
 
 // serveWriteBlock handles WRITE_BLOCK. The connection is closed afterwards.
-func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteRequest) error {
-	p := &pipeline{dn: dn, req: q, up: c, padding: token.ParsePadding(q.Block.Token)}
-	p.isCopy = q.Client == "" || q.Stage == datatransfer.StageTransferRBW || q.Stage == datatransfer.StageTransferFinalized
+func (dn *DataNode) serveWriteBlock(conn *datatransfer.Conn, req *datatransfer.WriteRequest) error {
+	p := &pipeline{dn: dn, req: req, up: conn, padding: token.ParsePadding(req.Block.Token)}
+	p.isCopy = req.Client == "" ||
+		req.Stage == datatransfer.StageTransferRBW || req.Stage == datatransfer.StageTransferFinalized
 
-	err := dn.admitWrite(q)
+	err := dn.admitWrite(req)
 	if err == nil {
 		err = p.authorizeWrite()
 	}
-	var closed blockstore.Replica
+	var finalized blockstore.Replica
 	if err == nil {
-		closed, err = p.openReplica()
+		finalized, err = p.openReplica()
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("datanode: %v of %v: %w", q.Stage, q.Block.Block, err), dn.sendError(c, err))
+		return errors.Join(
+			fmt.Errorf("datanode: %v of %v: %w", req.Stage, req.Block.Block, err),
+			dn.sendError(conn, err),
+		)
 	}
 	if p.w != nil {
 		defer p.closeWriter()
 	} else {
-		dn.reportReplica(closed)
+		dn.reportReplica(finalized)
 	}
 
 	if errResp := p.connectMirror(); errResp != nil {
@@ -73,11 +77,11 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 	}
 
 	if p.w == nil { // stage PIPELINE_CLOSE_RECOVERY: there is no data to receive
-		return dn.sendResponse(c, &datatransfer.Response{})
+		return dn.sendResponse(conn, &datatransfer.Response{})
 	}
 	if !p.isCopy {
-		dn.tasks.setClientWriting(c.Net, true)
-		if err := dn.sendResponse(c, &datatransfer.Response{}); err != nil {
+		dn.tasks.setClientWriting(conn.Net, true)
+		if err := dn.sendResponse(conn, &datatransfer.Response{}); err != nil {
 			return err
 		}
 	}
@@ -85,17 +89,17 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 }
 
 // admitWrite rejects a WRITE_BLOCK that this DataNode must neither store nor forward.
-func (dn *DataNode) admitWrite(q *datatransfer.WriteRequest) error {
-	return cmp.Or(dn.checkBlockPoolID(q.Block), dn.checkNotRestarting())
+func (dn *DataNode) admitWrite(req *datatransfer.WriteRequest) error {
+	return cmp.Or(dn.checkBlockPoolID(req.Block), dn.checkNotRestarting())
 }
 
 // mirrorRequest returns the request for the next node, which must exist.
 func (p *pipeline) mirrorRequest() *datatransfer.WriteRequest {
-	next, q := &p.req.Targets[0], *p.req
-	q.Targets = q.Targets[1:]
-	q.StorageType, q.StorageID = next.Type, next.Storage
-	q.Source = new(p.dn.ID())
-	return &q
+	next, req := &p.req.Targets[0], *p.req
+	req.Targets = req.Targets[1:]
+	req.StorageType, req.StorageID = next.Type, next.Storage
+	req.Source = new(p.dn.ID())
+	return &req
 }
 
 // isToBlameForMirrors reports whether this DataNode would fail with any mirror, because it is
@@ -111,13 +115,18 @@ func (p *pipeline) reportMirrorFailure(resp *datatransfer.Response) error {
 		resp.FirstBadLink = p.dn.ID().TransferAddr()
 	}
 	p.dn.counters.MirrorFailures.Add(1)
-	return errors.Join(fmt.Errorf("datanode: pipeline to %s: %s", resp.FirstBadLink, resp.Message), p.dn.sendResponse(p.up, resp))
+	err := fmt.Errorf("datanode: pipeline to %s: %s", resp.FirstBadLink, resp.Message)
+	return errors.Join(err, p.dn.sendResponse(p.up, resp))
 }
 
-// newMirrorFailure returns the response that blames the DataNode at addr for a failed action, unless
-// this one is cut off.
+// newMirrorFailure returns the response that blames the DataNode at addr for a failed action,
+// unless this one is cut off.
 func (dn *DataNode) newMirrorFailure(action, addr string, err error) *datatransfer.Response {
-	resp := &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: addr, Message: fmt.Sprintf("%s %s: %v", action, addr, err)}
+	resp := &datatransfer.Response{
+		Status:       datatransfer.StatusError,
+		FirstBadLink: addr,
+		Message:      fmt.Sprintf("%s %s: %v", action, addr, err),
+	}
 	if dn.isCutOff(err) {
 		resp.FirstBadLink = dn.ID().TransferAddr()
 	}
@@ -131,6 +140,7 @@ func (dn *DataNode) isCutOff(mirrorErr error) bool {
 	if e, ok := errors.AsType[net.Error](mirrorErr); !ok || !e.Timeout() {
 		return false
 	}
+
 	silent := 0
 	for _, s := range dn.sessions {
 		if s.isResponseOverdue() {
@@ -142,10 +152,13 @@ func (dn *DataNode) isCutOff(mirrorErr error) bool {
 
 // createOptions returns the options of a new replica that do not depend on the request's stage.
 func (p *pipeline) createOptions() blockstore.CreateOptions {
-	q := p.req
+	req := p.req
 	return blockstore.CreateOptions{
-		Block: q.Block.Block, Type: q.StorageType, Storage: q.StorageID,
-		Checksum: q.Checksum.Type, BytesPerChecksum: int(q.Checksum.BytesPer),
+		Block:            req.Block.Block,
+		Type:             req.StorageType,
+		Storage:          req.StorageID,
+		Checksum:         req.Checksum.Type,
+		BytesPerChecksum: int(req.Checksum.BytesPer),
 	}
 }
 
@@ -159,51 +172,51 @@ func (p *pipeline) createOptions() blockstore.CreateOptions {
 //	PIPELINE_CLOSE_RECOVERY            finalize a replica that has all its data
 //	TRANSFER_*                         receive a copy
 func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
-	q, store := p.req, p.dn.state.store
-	block := q.Block.Block
+	req, store := p.req, p.dn.state.store
+	block := req.Block.Block
 	block.Length -= p.padding
-	minBytes, maxBytes := max(q.MinBytes-p.padding, 0), max(q.MaxBytes-p.padding, 0)
-	newStamp := max(q.NewStamp, q.Block.GenStamp)
+	minBytes, maxBytes := max(req.MinBytes-p.padding, 0), max(req.MaxBytes-p.padding, 0)
+	newStamp := max(req.NewStamp, req.Block.GenStamp)
 
-	if !p.isCopy && mayLeaveReplicasBehind(q) {
-		if err := p.dn.verifySurvivingReplica(q.Block.ID); err != nil {
+	if !p.isCopy && mayLeaveReplicasBehind(req) {
+		if err := p.dn.verifySurvivingReplica(req.Block.ID); err != nil {
 			return blockstore.Replica{}, err
 		}
 	}
 
 	p.replicaExisted = true
 	switch {
-	case p.isCopy || q.Stage == datatransfer.StageSetupCreate:
+	case p.isCopy || req.Stage == datatransfer.StageSetupCreate:
 		p.replicaExisted = false
-		o := p.createOptions()
-		o.Temporary, o.Expected = p.isCopy, q.Block.Length
-		o.Block.GenStamp = newStamp
+		opts := p.createOptions()
+		opts.Temporary, opts.Expected = p.isCopy, req.Block.Length
+		opts.Block.GenStamp = newStamp
 
 		// An existing replica may be the last one if the source fails, so it stays until the copy
 		// that replaces it is durable.
-		switch old, lookupErr := store.Lookup(o.Block.ID); {
+		switch old, lookupErr := store.Lookup(opts.Block.ID); {
 		case lookupErr != nil || old.State == dfs.ReplicaTemporary:
 		case old.State == dfs.ReplicaRUR: // block recovery has left it out, because it was too short
-			o.Shadow = q.Stage == datatransfer.StageTransferFinalized
-		case p.isCopy && q.Client != "": // a writer takes this DataNode back
+			opts.Shadow = req.Stage == datatransfer.StageTransferFinalized
+		case p.isCopy && req.Client != "": // a writer takes this DataNode back
 			isCorrupt := old.Corrupt && old.State == dfs.ReplicaFinalized
-			o.Shadow = old.Block.GenStamp < newStamp || isCorrupt
+			opts.Shadow = old.Block.GenStamp < newStamp || isCorrupt
 		}
 
 		if p.maxLength > 0 {
-			o.Expected = min(o.Expected, p.maxLength)
+			opts.Expected = min(opts.Expected, p.maxLength)
 		}
-		p.w, err = store.Create(o)
-	case q.Stage == datatransfer.StageSetupAppend:
+		p.w, err = store.Create(opts)
+	case req.Stage == datatransfer.StageSetupAppend:
 		p.w, err = store.Append(block, newStamp, minBytes)
-	case q.Stage == datatransfer.StageSetupAppendRecovery:
+	case req.Stage == datatransfer.StageSetupAppendRecovery:
 		p.w, err = store.RecoverAppend(block, newStamp, minBytes)
-	case q.Stage == datatransfer.StageStreamingRecovery:
+	case req.Stage == datatransfer.StageStreamingRecovery:
 		p.w, err = store.RecoverWriter(block, newStamp, minBytes, maxBytes)
-	case q.Stage == datatransfer.StageCloseRecovery:
+	case req.Stage == datatransfer.StageCloseRecovery:
 		finalized, err = store.RecoverClose(block, newStamp, minBytes)
 	default:
-		err = dfs.Errorf(dfs.IllegalArgument, "stage %v can't begin a write", q.Stage)
+		err = dfs.Errorf(dfs.IllegalArgument, "stage %v can't begin a write", req.Stage)
 	}
 
 	if err == nil && p.w != nil && !p.isCopy {
@@ -212,15 +225,15 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	return finalized, err
 }
 
-// mayLeaveReplicasBehind reports whether q may continue a block without some of its replicas. A
-// DataNode does not know the replication factor, so it assumes this of an append to one replica.
-func mayLeaveReplicasBehind(q *datatransfer.WriteRequest) bool {
-	switch q.Stage {
+// mayLeaveReplicasBehind reports whether req may continue a block without some of its replicas. A
+// DataNode does not know the replication factor, so it assumes so for an append to one replica.
+func mayLeaveReplicasBehind(req *datatransfer.WriteRequest) bool {
+	switch req.Stage {
 	case datatransfer.StageSetupAppendRecovery, datatransfer.StageStreamingRecovery,
 		datatransfer.StageCloseRecovery:
 		return true
 	}
-	return q.Stage == datatransfer.StageSetupAppend && q.PipelineSize <= 1 && len(q.Targets) == 0
+	return req.Stage == datatransfer.StageSetupAppend && req.PipelineSize <= 1 && len(req.Targets) == 0
 }
 
 // connectMirror connects to the next node and waits until the downstream pipeline is set up. On
@@ -251,18 +264,18 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 	}
 	p.down = datatransfer.NewConn(nc)
 
-	fwd := p.mirrorRequest()
+	req := p.mirrorRequest()
 	if err := nc.SetDeadline(time.Now().Add(p.mirrorTimeout())); err != nil {
 		return fail(err)
 	}
 	if p.isCopy { // the next node responds only after the last packet
-		if err := p.down.SendRequest(fwd); err != nil {
+		if err := p.down.SendRequest(req); err != nil {
 			return fail(err)
 		}
 		return nil
 	}
 
-	resp, err := p.down.Call(fwd)
+	resp, err := p.down.Call(req)
 	if err != nil {
 		return fail(err)
 	}
@@ -272,6 +285,7 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 	if resp.FirstBadLink == "" { // the next node itself rejected the request
 		return fail(resp.Err())
 	}
+
 	p.dn.tasks.closeConn(nc)
 	p.down = nil
 	return resp
@@ -281,7 +295,7 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 // per downstream node, as in HDFS. The node nearest a failure thus times out first, and the writer
 // last.
 func (p *pipeline) mirrorTimeout() time.Duration {
-	read := p.dn.cfg.Timeouts.Read // has the allowance for three nodes
+	read := p.dn.cfg.Timeouts.Read // already includes the allowance for three nodes
 	perNode := min(5*time.Second, read/4)
 	return read + perNode*time.Duration(len(p.req.Targets)-3)
 }
@@ -292,16 +306,18 @@ func (p *pipeline) deleteReplicaAfterFailedSetup() {
 	if p.w == nil || p.replicaExisted {
 		return
 	}
-	b, storage := p.w.Block(), p.w.Storage()
+
+	block, storage := p.w.Block(), p.w.Storage()
 	p.closeWriter()
 	if p.isCopy {
 		return // the store has already removed the partial copy
 	}
-	if d := p.dn.state.store.Invalidate(b); d.Outcome != blockstore.Deleted {
-		p.dn.cfg.Log.Warn("cannot delete abandoned replica", "block", b.String(), "err", d.Err)
+
+	if deletion := p.dn.state.store.Invalidate(block); deletion.Outcome != blockstore.Deleted {
+		p.dn.cfg.Log.Warn("cannot delete abandoned replica", "block", block.String(), "err", deletion.Err)
 		return
 	}
-	p.dn.reportReplicaEvent(protocol.EventDeleted, b, storage)
+	p.dn.reportReplicaEvent(protocol.EventDeleted, block, storage)
 }
 
 // undoAppendAfterFailedSetup finalizes a replica again that an append has reopened without a new
@@ -326,22 +342,22 @@ func (p *pipeline) closeWriter() {
 // The report precedes the last ack, so a client that closes the file immediately seldom has to
 // wait.
 func (p *pipeline) finalizeReplica() error {
-	var r blockstore.Replica
+	var replica blockstore.Replica
 	var err error
 	if p.req.Stage == datatransfer.StageTransferRBW {
-		r, err = p.w.ToRBW()
+		replica, err = p.w.ToRBW()
 	} else {
-		r, err = p.w.Finalize()
+		replica, err = p.w.Finalize()
 	}
 	if err != nil {
 		return err
 	}
-	p.reportWrittenReplica(r)
+	p.reportWrittenReplica(replica)
 	return nil
 }
 
 // reportWrittenReplica counts a replica whose write has ended, and reports it to the NameNodes.
-func (p *pipeline) reportWrittenReplica(r blockstore.Replica) {
+func (p *pipeline) reportWrittenReplica(replica blockstore.Replica) {
 	p.dn.counters.BlocksWritten.Add(1)
-	p.dn.reportReplica(r)
+	p.dn.reportReplica(replica)
 }
