@@ -25,9 +25,9 @@ type balanceThrottler struct {
 	active   atomic.Int64
 }
 
-func newBalanceThrottler(l Limits) *balanceThrottler {
-	b := &balanceThrottler{limit: throttle.New(l.BalanceBandwidth)}
-	b.maxMoves.Store(int64(l.BalanceMoves))
+func newBalanceThrottler(limits Limits) *balanceThrottler {
+	b := &balanceThrottler{limit: throttle.New(limits.BalanceBandwidth)}
+	b.maxMoves.Store(int64(limits.BalanceMoves))
 	return b
 }
 
@@ -43,51 +43,69 @@ func (b *balanceThrottler) tryAcquireMoveSlot() bool {
 func (b *balanceThrottler) releaseMoveSlot() { b.active.Add(-1) }
 
 // tooManyMovesResponse returns the error response that makes a balancer retry later.
-func (b *balanceThrottler) tooManyMovesResponse(action string, block dfs.BlockID, peer any) *datatransfer.Response {
-	return &datatransfer.Response{Status: datatransfer.StatusError,
-		Message: fmt.Sprintf("Not able to %s block %d %v because threads quota=%d is exceeded.", action, block, peer, b.maxMoves.Load())}
+func (b *balanceThrottler) tooManyMovesResponse(
+	action string, block dfs.BlockID, peer any,
+) *datatransfer.Response {
+	return &datatransfer.Response{
+		Status: datatransfer.StatusError,
+		Message: fmt.Sprintf("Not able to %s block %d %v because threads quota=%d is exceeded.",
+			action, block, peer, b.maxMoves.Load()),
+	}
 }
 
 // serveCopyBlock handles COPY_BLOCK. It sends a finalized replica and then an end marker.
-func (dn *DataNode) serveCopyBlock(c *datatransfer.Conn, q *datatransfer.CopyRequest) error {
-	if err := dn.checkBlockPoolID(q.Block); err != nil {
-		return dn.sendError(c, err)
+func (dn *DataNode) serveCopyBlock(conn *datatransfer.Conn, req *datatransfer.CopyRequest) error {
+	if err := dn.checkBlockPoolID(req.Block); err != nil {
+		return dn.sendError(conn, err)
 	}
+
 	if !dn.moves.tryAcquireMoveSlot() {
-		return dn.sendResponse(c, dn.moves.tooManyMovesResponse("copy", q.Block.ID, fmt.Sprintf("to %v", c.Net.RemoteAddr())))
+		peer := fmt.Sprintf("to %v", conn.Net.RemoteAddr())
+		return dn.sendResponse(conn, dn.moves.tooManyMovesResponse("copy", req.Block.ID, peer))
 	}
-	err := dn.sendFinalizedReplica(c, q)
+	err := dn.sendFinalizedReplica(conn, req)
 	dn.moves.releaseMoveSlot()
 	if err != nil {
 		return err
 	}
-	_, err = c.Write(datatransfer.AppendCopyBlockTerminator(nil))
+
+	_, err = conn.Write(datatransfer.AppendCopyBlockTerminator(nil))
 	return err
 }
 
-func (dn *DataNode) sendFinalizedReplica(c *datatransfer.Conn, q *datatransfer.CopyRequest) error {
-	b := q.Block.Block
-	x, err := dn.state.store.Lookup(b.ID)
-	if err != nil || x.State != dfs.ReplicaFinalized || x.Block.GenStamp != b.GenStamp {
-		err := dfs.Errorf(dfs.ReplicaNotFound, "opCopyBlock %v: no finalized replica of this generation stamp", q.Block)
-		return errors.Join(err, dn.sendError(c, err))
+// sendFinalizedReplica sends the response to COPY_BLOCK and the replica's packets.
+func (dn *DataNode) sendFinalizedReplica(conn *datatransfer.Conn, req *datatransfer.CopyRequest) error {
+	block := req.Block.Block
+	replica, err := dn.state.store.Lookup(block.ID)
+	if err != nil || replica.State != dfs.ReplicaFinalized || replica.Block.GenStamp != block.GenStamp {
+		err := dfs.Errorf(dfs.ReplicaNotFound,
+			"opCopyBlock %v: no finalized replica of this generation stamp", req.Block)
+		return errors.Join(err, dn.sendError(conn, err))
 	}
-	r, err := dn.state.store.OpenReader(dn.ctx, blockstore.ReadOptions{Block: x.Block, Length: x.Block.Length, Verify: true})
+
+	reader, err := dn.state.store.OpenReader(dn.ctx, blockstore.ReadOptions{
+		Block:  replica.Block,
+		Length: replica.Block.Length,
+		Verify: true,
+	})
 	if err != nil {
-		return errors.Join(err, dn.sendError(c, err))
+		return errors.Join(err, dn.sendError(conn, err))
 	}
-	defer r.Close()
-	typ, per := r.Checksum()
-	sum := datatransfer.Checksum{Type: typ, BytesPer: uint32(per)}
-	head, err := datatransfer.AppendResponse(nil, &datatransfer.Response{Read: &datatransfer.ReadInfo{Checksum: sum}})
+	defer reader.Close()
+
+	sumType, chunkSize := reader.Checksum()
+	sum := datatransfer.Checksum{Type: sumType, BytesPer: uint32(chunkSize)}
+	info := &datatransfer.ReadInfo{Checksum: sum}
+	respHeader, err := datatransfer.AppendResponse(nil, &datatransfer.Response{Read: info})
 	if err != nil {
 		return err
 	}
-	out := blockSender{dn: dn, c: c, limit: dn.moves.limit}
-	sent, err := out.sendBlock(head, r, sum)
+
+	sender := blockSender{dn: dn, c: conn, limit: dn.moves.limit}
+	sent, err := sender.sendBlock(respHeader, reader, sum)
 	dn.counters.MovedBytes.Add(int64(sent))
-	if err != nil && !out.started {
-		return errors.Join(err, dn.sendError(c, err))
+	if err != nil && !sender.started {
+		return errors.Join(err, dn.sendError(conn, err))
 	}
 	return err
 }
@@ -99,36 +117,43 @@ func (dn *DataNode) sendFinalizedReplica(c *datatransfer.Conn, q *datatransfer.C
 //	balancer --REPLACE_BLOCK--> this node --COPY_BLOCK--> source node
 //	         <-- IN_PROGRESS --           <-- packets --
 //	         <-- SUCCESS -----            then the NameNode gets the report with the hint
-func (dn *DataNode) serveReplaceBlock(c *datatransfer.Conn, q *datatransfer.ReplaceRequest) error {
-	if err := dn.checkBlockPoolID(q.Block); err != nil {
-		return dn.sendError(c, err)
+func (dn *DataNode) serveReplaceBlock(conn *datatransfer.Conn, req *datatransfer.ReplaceRequest) error {
+	if err := dn.checkBlockPoolID(req.Block); err != nil {
+		return dn.sendError(conn, err)
 	}
+
 	if !dn.moves.tryAcquireMoveSlot() {
-		return dn.sendResponse(c, dn.moves.tooManyMovesResponse("receive", q.Block.ID, fmt.Sprintf("from %v", c.Net.RemoteAddr())))
+		peer := fmt.Sprintf("from %v", conn.Net.RemoteAddr())
+		return dn.sendResponse(conn, dn.moves.tooManyMovesResponse("receive", req.Block.ID, peer))
 	}
+
 	start := time.Now()
-	m := &replaceReceiver{dn: dn, c: c, q: q, lastProgress: start}
+	receiver := &replaceReceiver{dn: dn, conn: conn, req: req, lastProgress: start}
 	var err error
-	if q.Source.UUID == dn.ID().UUID {
-		err = dn.moveReplicaBetweenVolumes(q.Block.Block, q.Type, q.StorageID, m.throttleAndSendProgress)
+	if req.Source.UUID == dn.ID().UUID {
+		err = dn.moveReplicaBetweenVolumes(req.Block.Block, req.Type, req.StorageID,
+			receiver.throttleAndSendProgress)
 	} else {
-		err = m.fetchReplica()
+		err = receiver.fetchReplica()
 	}
 	dn.moves.releaseMoveSlot()
+
 	if err == nil {
 		dn.cfg.Log.Info("received a moved replica",
-			"block", q.Block.String(), "from", transferAddr(&q.Source), "instead of", q.DeleteHint, "took", time.Since(start))
-		return dn.sendResponse(c, &datatransfer.Response{})
+			"block", req.Block.String(), "from", transferAddr(&req.Source),
+			"instead of", req.DeleteHint, "took", time.Since(start))
+		return dn.sendResponse(conn, &datatransfer.Response{})
 	}
+
 	resp := &datatransfer.Response{
 		Status:  datatransfer.StatusError,
-		Message: fmt.Sprintf("opReplaceBlock %v received exception %s", q.Block, errorMessage(err)),
+		Message: fmt.Sprintf("opReplaceBlock %v received exception %s", req.Block, errorMessage(err)),
 	}
 	var refused *copyRejectedError
 	if errors.As(err, &refused) && refused.resp.Status == datatransfer.StatusPinned {
 		resp.Status = datatransfer.StatusPinned
 	}
-	return errors.Join(fmt.Errorf("datanode: move of %v: %w", q.Block, err), dn.sendResponse(c, resp))
+	return errors.Join(fmt.Errorf("datanode: move of %v: %w", req.Block, err), dn.sendResponse(conn, resp))
 }
 
 // copyRejectedError is another DataNode's error response to COPY_BLOCK.
@@ -148,13 +173,19 @@ func (dn *DataNode) moveReplicaBetweenVolumes(
 	targetStorageID string,
 	throttleFn func(context.Context, int) error,
 ) error {
-	x, from, err := dn.state.store.Move(dn.ctx, blockstore.MoveOptions{Block: b, Type: targetType, Storage: targetStorageID, Throttle: throttleFn})
+	moved, oldStorageID, err := dn.state.store.Move(dn.ctx, blockstore.MoveOptions{
+		Block:    b,
+		Type:     targetType,
+		Storage:  targetStorageID,
+		Throttle: throttleFn,
+	})
 	if err != nil {
 		return err
 	}
-	dn.counters.MovedBytes.Add(int64(x.Block.Length))
-	dn.reportReplicaEvent(protocol.EventReceived, x.Block, x.Storage)
-	dn.reportReplicaEvent(protocol.EventDeleted, x.Block, from)
+
+	dn.counters.MovedBytes.Add(int64(moved.Block.Length))
+	dn.reportReplicaEvent(protocol.EventReceived, moved.Block, moved.Storage)
+	dn.reportReplicaEvent(protocol.EventDeleted, moved.Block, oldStorageID)
 	return nil
 }
 
@@ -164,14 +195,19 @@ func (dn *DataNode) executeMoveReplicaCommand(cmd protocol.Command) error {
 	if len(cmd.Targets) != 1 || cmd.Targets[0].Node.UUID != dn.ID().UUID {
 		return dn.transferReplicaToTargets(cmd, dn.moves.limit)
 	}
-	t := cmd.Targets[0]
+
+	target := cmd.Targets[0]
 	start := time.Now()
-	if err := dn.moveReplicaBetweenVolumes(cmd.Block, t.Type, t.Storage, dn.moves.limit.Wait); err != nil {
-		dn.cfg.Log.Warn("move to another volume failed", "block", cmd.Block.String(), "storage", t.Storage, "err", err)
-		dn.reportReplicaEvent(protocol.EventNotCopied, cmd.Block, t.Storage)
+	err := dn.moveReplicaBetweenVolumes(cmd.Block, target.Type, target.Storage, dn.moves.limit.Wait)
+	if err != nil {
+		dn.cfg.Log.Warn("move to another volume failed",
+			"block", cmd.Block.String(), "storage", target.Storage, "err", err)
+		dn.reportReplicaEvent(protocol.EventNotCopied, cmd.Block, target.Storage)
 		return err
 	}
-	dn.cfg.Log.Info("replica moved to another volume", "block", cmd.Block.String(), "storage", t.Storage, "took", time.Since(start))
+
+	dn.cfg.Log.Info("replica moved to another volume",
+		"block", cmd.Block.String(), "storage", target.Storage, "took", time.Since(start))
 	return nil
 }
 
@@ -182,7 +218,13 @@ const moveCheckTimeout = 5 * time.Second
 // this DataNode. The balancer does not know that the blocks of a RAID-5 parity group must stay on
 // different DataNodes. The move is refused if no NameNode responds.
 func (dn *DataNode) checkReplicaMoveAllowed(b dfs.Block, sourceUUID string) (err error) {
-	req := &control.CheckMoveRequest{UUID: dn.ID().UUID, PoolID: dn.state.cluster.PoolID, Block: b, From: sourceUUID}
+	req := &control.CheckMoveRequest{
+		UUID:   dn.ID().UUID,
+		PoolID: dn.state.cluster.PoolID,
+		Block:  b,
+		From:   sourceUUID,
+	}
+
 	for _, s := range dn.sessionsByNewestEpoch() {
 		ctx, cancel := context.WithTimeout(dn.ctx, min(dn.cfg.Timeouts.Dial, moveCheckTimeout))
 		err = s.nn.CheckReplicaMove(ctx, req)
@@ -197,8 +239,8 @@ func (dn *DataNode) checkReplicaMoveAllowed(b dfs.Block, sourceUUID string) (err
 // replaceReceiver copies a replica to this DataNode for a REPLACE_BLOCK request.
 type replaceReceiver struct {
 	dn           *DataNode
-	c            *datatransfer.Conn // connection to the balancer
-	q            *datatransfer.ReplaceRequest
+	conn         *datatransfer.Conn // connection to the balancer
+	req          *datatransfer.ReplaceRequest
 	lastProgress time.Time // when the last IN_PROGRESS was sent
 }
 
@@ -210,29 +252,31 @@ func (r *replaceReceiver) throttleAndSendProgress(ctx context.Context, n int) er
 	}
 	if now := time.Now(); now.Sub(r.lastProgress) > r.dn.cfg.Timeouts.Read/3 {
 		r.lastProgress = now
-		return r.dn.sendResponse(r.c, &datatransfer.Response{Status: datatransfer.StatusInProgress})
+		return r.dn.sendResponse(r.conn, &datatransfer.Response{Status: datatransfer.StatusInProgress})
 	}
 	return nil
 }
 
 // fetchReplica copies the replica from the source DataNode, makes it durable and reports it.
 func (r *replaceReceiver) fetchReplica() error {
-	dn, q := r.dn, r.q
-	if err := dn.checkReplicaMoveAllowed(q.Block.Block, q.DeleteHint); err != nil {
+	dn, req := r.dn, r.req
+	if err := dn.checkReplicaMoveAllowed(req.Block.Block, req.DeleteHint); err != nil {
 		return err
 	}
-	addr := transferAddr(&q.Source)
+
+	addr := transferAddr(&req.Source)
 	nc, err := dn.dial(dn.ctx, addr, dn.cfg.Timeouts.Dial)
 	if err != nil {
 		return &dfs.Error{Kind: dfs.Unavailable, Path: addr, Err: err}
 	}
 	defer dn.tasks.closeConn(nc)
-	from := datatransfer.NewConn(nc)
-	defer from.ReleaseBuffer()
+	source := datatransfer.NewConn(nc)
+	defer source.ReleaseBuffer()
+
 	if err := nc.SetDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
 		return err
 	}
-	resp, err := from.Call(&datatransfer.CopyRequest{Block: q.Block})
+	resp, err := source.Call(&datatransfer.CopyRequest{Block: req.Block})
 	if err != nil {
 		return fmt.Errorf("datanode: copy from %s: %w", addr, err)
 	}
@@ -240,80 +284,105 @@ func (r *replaceReceiver) fetchReplica() error {
 		return &copyRejectedError{from: addr, resp: resp}
 	}
 	if resp.Read == nil || resp.Read.ChunkOffset != 0 {
-		return fmt.Errorf("datanode: copy from %s: response has no checksum information: %w", addr, datatransfer.ErrFrame)
+		return fmt.Errorf("datanode: copy from %s: response has no checksum information: %w",
+			addr, datatransfer.ErrFrame)
 	}
-	return r.storeReplica(from, resp.Read.Checksum)
+
+	return r.storeReplica(source, resp.Read.Checksum)
 }
 
 // storeReplica writes and finalizes the new replica. It reports the replica to the NameNodes, with
 // the balancer's hint about which old replica to delete.
 func (r *replaceReceiver) storeReplica(source *datatransfer.Conn, sourceChecksum datatransfer.Checksum) error {
-	dn, q := r.dn, r.q
-	own := sourceChecksum
-	if own.Type == dfs.ChecksumNull {
-		own = datatransfer.DefaultChecksum
+	dn, req := r.dn, r.req
+	replicaChecksum := sourceChecksum
+	if replicaChecksum.Type == dfs.ChecksumNull {
+		replicaChecksum = datatransfer.DefaultChecksum
 	}
-	w, err := dn.state.store.Create(blockstore.CreateOptions{Block: q.Block.Block, Temporary: true, Type: q.Type, Storage: q.StorageID,
-		Expected: q.Block.Length, Checksum: own.Type, BytesPerChecksum: int(own.BytesPer)})
+
+	writer, err := dn.state.store.Create(blockstore.CreateOptions{
+		Block:            req.Block.Block,
+		Temporary:        true,
+		Type:             req.Type,
+		Storage:          req.StorageID,
+		Expected:         req.Block.Length,
+		Checksum:         replicaChecksum.Type,
+		BytesPerChecksum: int(replicaChecksum.BytesPer),
+	})
 	if err != nil {
 		return err
 	}
-	err = r.storePackets(w, source, sourceChecksum, own)
-	var x blockstore.Replica
+
+	err = r.storePackets(writer, source, sourceChecksum, replicaChecksum)
+	var replica blockstore.Replica
 	if err == nil {
-		x, err = w.Finalize()
+		replica, err = writer.Finalize()
 	}
-	if cerr := w.Close(); err == nil {
-		err = cerr
+	if closeErr := writer.Close(); err == nil {
+		err = closeErr
 	}
 	if err != nil {
 		return err
 	}
+
 	for _, s := range dn.sessions {
-		s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: x.Storage, Block: x.Block, DeleteHint: q.DeleteHint})
+		s.queueIncrementalReport(protocol.ReplicaEvent{
+			Kind:       protocol.EventReceived,
+			Storage:    replica.Storage,
+			Block:      replica.Block,
+			DeleteHint: req.DeleteHint,
+		})
 	}
+
 	_ = source.ReadCopyBlockTerminator() // the replica is complete, so a missing end marker is harmless
 	return nil
 }
 
 // storePackets verifies and stores packets until the last one.
-func (r *replaceReceiver) storePackets(w *blockstore.Writer, source *datatransfer.Conn, sourceChecksum, replicaChecksum datatransfer.Checksum) error {
+func (r *replaceReceiver) storePackets(
+	writer *blockstore.Writer, source *datatransfer.Conn, sourceChecksum, replicaChecksum datatransfer.Checksum,
+) error {
 	dn := r.dn
-	var made []byte
-	var p datatransfer.Packet
-	for at := int64(0); ; {
+	var computedSums []byte
+	var packet datatransfer.Packet
+	for offset := int64(0); ; {
 		if err := source.Net.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
 			return err
 		}
-		if err := source.ReadPacket(&p); err != nil {
+		if err := source.ReadPacket(&packet); err != nil {
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}
 			return err
 		}
-		if bad := sourceChecksum.Verify(p.Checksums, p.Data); bad >= 0 {
-			return dfs.Errorf(dfs.Corrupt, "Checksum error: %v at %d", r.q.Block, p.Offset+int64(bad))
+		if bad := sourceChecksum.Verify(packet.Checksums, packet.Data); bad >= 0 {
+			return dfs.Errorf(dfs.Corrupt, "Checksum error: %v at %d", r.req.Block, packet.Offset+int64(bad))
 		}
-		if len(p.Data) > 0 {
-			covers := p.Checksums
+
+		if len(packet.Data) > 0 {
+			sums := packet.Checksums
 			if replicaChecksum != sourceChecksum {
-				made = append(made[:0], make([]byte, replicaChecksum.Size(len(p.Data)))...)
-				replicaChecksum.ComputeSums(made, p.Data)
-				covers = made
+				computedSums = append(computedSums[:0], make([]byte, replicaChecksum.Size(len(packet.Data)))...)
+				replicaChecksum.ComputeSums(computedSums, packet.Data)
+				sums = computedSums
 			}
-			if p.Offset != at {
-				return fmt.Errorf("datanode: packet at %d instead of %d: %w", p.Offset, at, datatransfer.ErrFrame)
+
+			if packet.Offset != offset {
+				return fmt.Errorf("datanode: packet at %d instead of %d: %w",
+					packet.Offset, offset, datatransfer.ErrFrame)
 			}
-			if err := w.Write(at, p.Data, covers, true); err != nil {
+			if err := writer.Write(offset, packet.Data, sums, true); err != nil {
 				return err
 			}
-			at += int64(len(p.Data))
-			dn.counters.MovedBytes.Add(int64(len(p.Data)))
-			if err := r.throttleAndSendProgress(dn.ctx, len(p.Data)); err != nil {
+			offset += int64(len(packet.Data))
+
+			dn.counters.MovedBytes.Add(int64(len(packet.Data)))
+			if err := r.throttleAndSendProgress(dn.ctx, len(packet.Data)); err != nil {
 				return err
 			}
 		}
-		if p.Last {
+
+		if packet.Last {
 			return nil
 		}
 	}

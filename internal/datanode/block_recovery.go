@@ -29,44 +29,51 @@ type recoveryReplica struct {
 func (dn *DataNode) renewIncarnation() { dn.incarnation.Store(rand.Uint64() | 1) }
 
 // InitRecovery stops the replica's writer and returns the state of the replica.
-func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*protocol.Replica, error) {
-	if q.PoolID != dn.state.cluster.PoolID {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s", q.PoolID)
+func (dn *DataNode) InitRecovery(
+	_ context.Context, req *control.InitRecoveryRequest,
+) (*protocol.Replica, error) {
+	if req.PoolID != dn.state.cluster.PoolID {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s", req.PoolID)
 	}
 
 	// An open block group has no acknowledged data, so it keeps only what the intact blocks have.
-	if r, _ := dn.state.store.Lookup(q.Block.ID); r.Corrupt && q.Block.ID.IsStriped() {
-		if err := dn.verifySurvivingReplica(q.Block.ID); dfs.Is(err, dfs.Corrupt) {
+	if replica, _ := dn.state.store.Lookup(req.Block.ID); replica.Corrupt && req.Block.ID.IsStriped() {
+		if err := dn.verifySurvivingReplica(req.Block.ID); dfs.Is(err, dfs.Corrupt) {
 			return nil, dfs.Errorf(dfs.ReplicaNotFound, "no intact replica: %v", err)
 		}
 	}
 
-	r, err := dn.state.store.InitRecovery(q.Block, q.RecoveryID)
-	if q.Block.ID.IsStriped() && errors.Is(err, blockstore.ErrVolumeNotLoaded) { // nor does it wait
+	replica, err := dn.state.store.InitRecovery(req.Block, req.RecoveryID)
+	// For the same reason, its recovery does not wait for a volume that is out of service.
+	if req.Block.ID.IsStriped() && errors.Is(err, blockstore.ErrVolumeNotLoaded) {
 		err = dfs.Errorf(dfs.ReplicaNotFound, "no replica in service: %v", err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &protocol.Replica{Block: r.Block, State: r.State, Cut: r.Cut}, nil
+	return &protocol.Replica{Block: replica.Block, State: replica.State, Cut: replica.Cut}, nil
 }
 
 // UpdateReplica truncates and finalizes a replica under recovery, and reports it to the NameNodes.
 // It returns dfs.Corrupt if the remaining bytes fail verification. It verifies them last, so that
 // the intact chunks stay readable if the block turns out to have no better replica.
-func (dn *DataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaRequest) (*control.UpdateReplicaReply, error) {
-	if q.PoolID != dn.state.cluster.PoolID {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s", q.PoolID)
+func (dn *DataNode) UpdateReplica(
+	_ context.Context, req *control.UpdateReplicaRequest,
+) (*control.UpdateReplicaReply, error) {
+	if req.PoolID != dn.state.cluster.PoolID {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s", req.PoolID)
 	}
-	r, err := dn.state.store.UpdateReplica(q.Block, q.RecoveryID, q.NewLength)
+
+	replica, err := dn.state.store.UpdateReplica(req.Block, req.RecoveryID, req.NewLength)
 	if err != nil {
 		return nil, err
 	}
-	dn.reportReplicaEvent(protocol.EventReceived, r.Block, r.Storage)
-	if err := dn.verifySurvivingReplica(r.Block.ID); err != nil {
+	dn.reportReplicaEvent(protocol.EventReceived, replica.Block, replica.Storage)
+
+	if err := dn.verifySurvivingReplica(replica.Block.ID); err != nil {
 		return nil, err
 	}
-	return &control.UpdateReplicaReply{Storage: r.Storage}, nil
+	return &control.UpdateReplicaReply{Storage: replica.Storage}, nil
 }
 
 // recoverBlock runs a block recovery as the primary DataNode:
@@ -75,7 +82,7 @@ func (dn *DataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaReq
 //  2. blockrecovery.Decide picks a length that covers every acknowledged byte
 //  3. UpdateReplica on each target truncates, sets the new generation stamp and verifies; shorter
 //     replicas get a copy
-//  4. CommitSync the NameNode logs the result
+//  4. CommitBlockSync makes the NameNode log the result
 //
 // The targets are called in parallel, and a silent one is left behind as soon as the others
 // suffice. If the recovery is interrupted, the NameNode schedules another with a higher generation
@@ -99,7 +106,8 @@ func (dn *DataNode) recoverBlock(s *session, cmd protocol.Command) error {
 
 	if err != nil {
 		dn.counters.RecoveryFailures.Add(1)
-		dn.cfg.Log.Warn("block recovery failed", "block", cmd.Block.String(), "recovery", cmd.RecoveryID, "err", err)
+		dn.cfg.Log.Warn("block recovery failed",
+			"block", cmd.Block.String(), "recovery", cmd.RecoveryID, "err", err)
 		return err
 	}
 	dn.counters.Recoveries.Add(1)
@@ -110,32 +118,41 @@ func (dn *DataNode) recoverBlock(s *session, cmd protocol.Command) error {
 // a parity group, by copying a prefix of the old block. It then replicates the new block to the
 // other target DataNodes. The NameNode reschedules failed copies.
 func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
-	b := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: cmd.NewLength}
-	made, err := dn.parity.CopyPrefix(dn.ctx, cmd.Sources[0], cmd.Sum, b)
+	newBlock := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: cmd.NewLength}
+	replica, err := dn.parity.CopyPrefix(dn.ctx, cmd.Sources[0], cmd.Sum, newBlock)
 	if err != nil {
 		return err
 	}
-	dn.reportReplicaEvent(protocol.EventReceived, made.Block, made.Storage)
+	dn.reportReplicaEvent(protocol.EventReceived, replica.Block, replica.Storage)
 
-	have := []protocol.Target{{Node: dn.ID(), Storage: made.Storage}}
-	others := slices.DeleteFunc(slices.Clone(cmd.Targets), func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID })
+	holders := []protocol.Target{{Node: dn.ID(), Storage: replica.Storage}}
+	isSelf := func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID }
+	others := slices.DeleteFunc(slices.Clone(cmd.Targets), isSelf)
 	if need := min(cmd.MinReplicas-1, len(others)); need > 0 {
-		copied := dn.copyRecoveredBlock(dn.ctx, made.Block, others, need, true)
+		copied := dn.copyRecoveredBlock(dn.ctx, replica.Block, others, need, true)
 		if len(copied) < need {
-			return dfs.Errorf(dfs.Unavailable, "cannot replicate the truncated copy %s", b)
+			return dfs.Errorf(dfs.Unavailable, "cannot replicate the truncated copy %s", newBlock)
 		}
-		have = append(have, copied...)
+		holders = append(holders, copied...)
 	} else {
-		have = append(have, dn.replaceTooShortReplicas(dn.ctx, made.Block, others)...)
+		holders = append(holders, dn.replaceTooShortReplicas(dn.ctx, replica.Block, others)...)
 	}
 
-	if own, _ := dn.state.store.Lookup(b.ID); own.Corrupt { // the NameNode retries, and the old block is still there
-		return dfs.Errorf(dfs.Corrupt, "the truncated copy %s is corrupt", b)
+	// The NameNode retries, and the old block is still there.
+	if own, _ := dn.state.store.Lookup(newBlock.ID); own.Corrupt {
+		return dfs.Errorf(dfs.Corrupt, "the truncated copy %s is corrupt", newBlock)
 	}
-	return s.nn.CommitBlockSync(dn.ctx, &control.CommitSyncRequest{PoolID: dn.state.cluster.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
-		NewLength: cmd.NewLength, Close: true, Targets: have})
+	return s.nn.CommitBlockSync(dn.ctx, &control.CommitSyncRequest{
+		PoolID:    dn.state.cluster.PoolID,
+		Block:     cmd.Block,
+		NewStamp:  cmd.RecoveryID,
+		NewLength: cmd.NewLength,
+		Close:     true,
+		Targets:   holders,
+	})
 }
 
+// runRecovery recovers a block or a block group, and commits the result to the NameNode.
 func (dn *DataNode) runRecovery(s *session, cmd protocol.Command) error {
 	if len(cmd.Sources) > 0 && cmd.Stripe == nil {
 		return dn.copyOnTruncate(s, cmd)
@@ -143,17 +160,23 @@ func (dn *DataNode) runRecovery(s *session, cmd protocol.Command) error {
 
 	var clients []*datanoderpc.Peer
 	defer func() {
-		for _, c := range clients {
-			_ = c.Close() // a close error is harmless: no result is awaited any more
+		for _, client := range clients {
+			_ = client.Close() // a close error is harmless: no result is awaited any more
 		}
 	}()
-	peer := func(t *protocol.Target) control.DataNode {
-		if t.Node.UUID == dn.ID().UUID {
+	clientFor := func(target *protocol.Target) control.DataNode {
+		if target.Node.UUID == dn.ID().UUID {
 			return dn
 		}
-		c := &datanoderpc.Peer{Target: *t, User: dn.rpcUser(), Auth: dn.cfg.ToPeers, Dial: dn.cfg.Dial, DialTimeout: dn.cfg.Timeouts.Dial}
-		clients = append(clients, c)
-		return c
+		client := &datanoderpc.Peer{
+			Target:      *target,
+			User:        dn.rpcUser(),
+			Auth:        dn.cfg.ToPeers,
+			Dial:        dn.cfg.Dial,
+			DialTimeout: dn.cfg.Timeouts.Dial,
+		}
+		clients = append(clients, client)
+		return client
 	}
 
 	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Read)
@@ -163,8 +186,13 @@ func (dn *DataNode) runRecovery(s *session, cmd protocol.Command) error {
 		recoverWith = dn.recoverBlockGroup
 	}
 
-	commit := &control.CommitSyncRequest{PoolID: dn.state.cluster.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID, Close: true}
-	if err := recoverWith(ctx, cmd, peer, commit, dn.cfg.Log); err != nil {
+	commit := &control.CommitSyncRequest{
+		PoolID:   dn.state.cluster.PoolID,
+		Block:    cmd.Block,
+		NewStamp: cmd.RecoveryID,
+		Close:    true,
+	}
+	if err := recoverWith(ctx, cmd, clientFor, commit, dn.cfg.Log); err != nil {
 		return err
 	}
 	return s.nn.CommitBlockSync(dn.ctx, commit)
@@ -188,11 +216,15 @@ type response[T any] struct {
 // then canceled and yield errNoResponse. They may still be running, if they are blocked on a local
 // disk.
 func callInParallel[T any](
-	ctx context.Context, n int, call func(ctx context.Context, i int) (*T, error), suffice func([]response[T]) bool,
+	ctx context.Context,
+	n int,
+	call func(ctx context.Context, i int) (*T, error),
+	suffice func([]response[T]) bool,
 ) []response[T] {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
+	// The calls write only to results, so a late one cannot change the returned responses.
 	responses, results := make([]response[T], n), make([]response[T], n)
 	done := make(chan int, n)
 	for i := range n {
@@ -230,44 +262,59 @@ type replicaRecovery struct {
 
 // decide applies the recovery rule to the responses.
 func (r *replicaRecovery) decide() blockrecovery.Decision {
-	e := r.evidence
-	e.Replicas = nil
-	for _, c := range r.found {
-		e.Replicas = append(e.Replicas, c.info)
+	evidence := r.evidence
+	evidence.Replicas = nil
+	for _, replica := range r.found {
+		evidence.Replicas = append(evidence.Replicas, replica.info)
 	}
-	return blockrecovery.Decide(e)
+	return blockrecovery.Decide(evidence)
 }
 
 // newReplicaRecovery evaluates the targets' responses to InitRecovery.
-func (dn *DataNode) newReplicaRecovery(cmd protocol.Command, peers []control.DataNode, responses []response[protocol.Replica]) *replicaRecovery {
-	r := &replicaRecovery{cmd: cmd, evidence: blockrecovery.Evidence{
-		Block: cmd.Block, Absent: cmd.Members.Absent, Stale: cmd.Members.Stale, GiveUp: cmd.Members.GiveUp, Unlisted: cmd.Members.Unlisted,
-		Flushed: cmd.Flushed,
-	}}
-	e := &r.evidence
+func (dn *DataNode) newReplicaRecovery(
+	cmd protocol.Command, peers []control.DataNode, responses []response[protocol.Replica],
+) *replicaRecovery {
+	recovery := &replicaRecovery{
+		cmd: cmd,
+		evidence: blockrecovery.Evidence{
+			Block:    cmd.Block,
+			Absent:   cmd.Members.Absent,
+			Stale:    cmd.Members.Stale,
+			GiveUp:   cmd.Members.GiveUp,
+			Unlisted: cmd.Members.Unlisted,
+			Flushed:  cmd.Flushed,
+		},
+	}
+	evidence := &recovery.evidence
 	if cmd.NewLength >= 0 {
-		e.Block.Length, e.Exact = cmd.NewLength, true
+		evidence.Block.Length, evidence.Exact = cmd.NewLength, true
 	}
 
 	hasLostNothing := cmd.Incarnation != 0 && cmd.Incarnation == dn.incarnation.Load()
-	for i, answer := range responses {
-		t := cmd.Targets[i]
-		x := blockrecovery.Response{IsOverdue: i >= len(responses)-cmd.Overdue, HasLostNothing: hasLostNothing && t.Node.UUID == dn.ID().UUID}
+	for i, resp := range responses {
+		target := cmd.Targets[i]
+		member := blockrecovery.Response{
+			IsOverdue:      i >= len(responses)-cmd.Overdue,
+			HasLostNothing: hasLostNothing && target.Node.UUID == dn.ID().UUID,
+		}
 		switch {
-		case answer.err == nil:
-			x.Replica = answer.value
-		case dfs.Is(answer.err, dfs.ReplicaNotFound):
-		case x.HasLostNothing && errors.Is(answer.err, blockstore.ErrVolumeNotLoaded):
+		case resp.err == nil:
+			member.Replica = resp.value
+		case dfs.Is(resp.err, dfs.ReplicaNotFound):
+		case member.HasLostNothing && errors.Is(resp.err, blockstore.ErrVolumeNotLoaded):
 			// The volume had failed before the pipeline was chosen, so it has no replica.
 		default:
-			x.IsSilent = true
-			r.errs = append(r.errs, fmt.Errorf("init recovery at %s: %w", transferAddr(&t.Node), answer.err))
+			member.IsSilent = true
+			recovery.errs = append(recovery.errs,
+				fmt.Errorf("init recovery at %s: %w", transferAddr(&target.Node), resp.err))
 		}
-		if e.AddResponse(x) {
-			r.found = append(r.found, recoveryReplica{t, peers[i], e.Replicas[len(e.Replicas)-1]})
+
+		if evidence.AddResponse(member) {
+			info := evidence.Replicas[len(evidence.Replicas)-1]
+			recovery.found = append(recovery.found, recoveryReplica{target, peers[i], info})
 		}
 	}
-	return r
+	return recovery
 }
 
 // recoverReplicas truncates a block's replicas to a common length and stores the outcome in commit.
@@ -285,38 +332,44 @@ func (dn *DataNode) recoverReplicas(
 	}
 
 	initRecovery := func(ctx context.Context, i int) (*protocol.Replica, error) {
-		return peers[i].InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: cmd.Block, RecoveryID: cmd.RecoveryID})
+		return peers[i].InitRecovery(ctx, &control.InitRecoveryRequest{
+			PoolID:     cmd.PoolID,
+			Block:      cmd.Block,
+			RecoveryID: cmd.RecoveryID,
+		})
 	}
 	canDecide := func(responses []response[protocol.Replica]) bool {
 		return dn.newReplicaRecovery(cmd, peers, responses).decide().Verdict != blockrecovery.Wait
 	}
 	responses := callInParallel(ctx, len(peers), initRecovery, canDecide)
 
-	r := dn.newReplicaRecovery(cmd, peers, responses)
-	if i := slices.IndexFunc(r.errs, func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }); i >= 0 {
-		return r.errs[i] // a recovery with a higher ID has begun
+	recovery := dn.newReplicaRecovery(cmd, peers, responses)
+	isSuperseded := func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }
+	if i := slices.IndexFunc(recovery.errs, isSuperseded); i >= 0 {
+		return recovery.errs[i] // a recovery with a higher ID has begun
 	}
-	for i, answer := range responses {
-		if errors.Is(answer.err, errNoResponse) {
+	for i, resp := range responses {
+		if errors.Is(resp.err, errNoResponse) {
 			dn.doubtPeer(transferAddr(&cmd.Targets[i].Node))
 		}
 	}
 
 	// An isolated primary would make the other replicas stale. Reaching the bystander shows that
 	// the fault lies with the silent members.
-	reachesTooFew := len(r.found)+r.evidence.Empty < cmd.MinReplicas
+	reachesTooFew := len(recovery.found)+recovery.evidence.Empty < cmd.MinReplicas
 	if reachesTooFew && (cmd.Bystander == "" || !dn.probePeer(ctx, cmd.Bystander)) {
-		return errors.Join(append([]error{errors.New("this DataNode reaches no other member of the pipeline")}, r.errs...)...)
+		cause := errors.New("this DataNode reaches no other member of the pipeline")
+		return errors.Join(append([]error{cause}, recovery.errs...)...)
 	}
 
-	short, err := r.updateReplicas(ctx, commit)
+	short, err := recovery.updateReplicas(ctx, commit)
 	if err != nil {
 		return err
 	}
-	if r.evidence.MayHideLongerReplica() {
+	if recovery.evidence.MayHideLongerReplica() {
 		commit.Unproven = true
 	}
-	for _, err := range r.errs {
+	for _, err := range recovery.errs {
 		log.Warn("replica excluded from recovery", "block", cmd.Block.String(), "err", err)
 	}
 
@@ -333,42 +386,48 @@ func (dn *DataNode) recoverReplicas(
 //
 // If all replicas of that length are corrupt, it decides again without them. If the others do not
 // suffice, commit has no targets, which closes the file with a corrupt block.
-func (r *replicaRecovery) updateReplicas(ctx context.Context, commit *control.CommitSyncRequest) (short []protocol.Target, err error) {
+func (r *replicaRecovery) updateReplicas(
+	ctx context.Context, commit *control.CommitSyncRequest,
+) (short []protocol.Target, err error) {
 	corruptLength := int64(0)
 	for {
-		d := r.decide()
-		commit.NewLength, commit.Unproven = d.Length, d.Unproven
+		decision := r.decide()
+		commit.NewLength, commit.Unproven = decision.Length, decision.Unproven
 
 		isWitness := func(c recoveryReplica) bool { return blockrecovery.IsWitness(c.info, r.cmd.Block) }
-		onlyCorrupt := corruptLength > 0 && d.Length == 0 && !slices.ContainsFunc(r.found, isWitness)
+		onlyCorrupt := corruptLength > 0 && decision.Length == 0 && !slices.ContainsFunc(r.found, isWitness)
 		switch {
-		case d.Verdict == blockrecovery.Wait, onlyCorrupt && d.Unproven && !r.evidence.GiveUp:
-			return nil, errors.Join(append([]error{errors.New("a member of the pipeline that has not responded may have more bytes")}, r.errs...)...)
-		case corruptLength > 0 && (onlyCorrupt || d.Verdict == blockrecovery.Lost):
+		case decision.Verdict == blockrecovery.Wait,
+			onlyCorrupt && decision.Unproven && !r.evidence.GiveUp:
+			cause := errors.New("a member of the pipeline that has not responded may have more bytes")
+			return nil, errors.Join(append([]error{cause}, r.errs...)...)
+		case corruptLength > 0 && (onlyCorrupt || decision.Verdict == blockrecovery.Lost):
 			commit.NewLength = corruptLength
 			return nil, nil
-		case d.Verdict == blockrecovery.Lost:
+		case decision.Verdict == blockrecovery.Lost:
 			commit.Delete, commit.NewLength = true, -1
 			return nil, nil
-		case d.Length == 0:
+		case decision.Length == 0:
 			commit.Delete = true
 			return nil, nil
 		}
 
-		isShort := func(c recoveryReplica) bool { return c.info.Block.Length < d.Length }
+		// Only the short replicas stay in r.found, for the next round.
+		isShort := func(c recoveryReplica) bool { return c.info.Block.Length < decision.Length }
 		long := slices.DeleteFunc(slices.Clone(r.found), isShort)
 		r.found = slices.DeleteFunc(r.found, func(c recoveryReplica) bool { return !isShort(c) })
 
 		mayBeIntact := false
-		for i, answer := range updateReplicasInParallel(ctx, commit, long, d.Length, 1) {
-			t := long[i].target
-			if answer.err != nil {
-				mayBeIntact = mayBeIntact || !dfs.Is(answer.err, dfs.Corrupt)
-				r.errs = append(r.errs, fmt.Errorf("update replica at %s: %w", transferAddr(&t.Node), answer.err))
+		for i, resp := range updateReplicasInParallel(ctx, commit, long, decision.Length, 1) {
+			target := long[i].target
+			if resp.err != nil {
+				mayBeIntact = mayBeIntact || !dfs.Is(resp.err, dfs.Corrupt)
+				r.errs = append(r.errs,
+					fmt.Errorf("update replica at %s: %w", transferAddr(&target.Node), resp.err))
 				continue
 			}
-			t.Storage = answer.value.Storage
-			commit.Targets = append(commit.Targets, t)
+			target.Storage = resp.value.Storage
+			commit.Targets = append(commit.Targets, target)
 		}
 
 		if len(commit.Targets) > 0 {
@@ -380,27 +439,37 @@ func (r *replicaRecovery) updateReplicas(ctx context.Context, commit *control.Co
 		if mayBeIntact {
 			return nil, errors.Join(r.errs...)
 		}
-		corruptLength = max(corruptLength, d.Length)
+		corruptLength = max(corruptLength, decision.Length)
 	}
 }
 
 // updateReplicasInParallel calls UpdateReplica for the replicas, of which need must succeed.
 func updateReplicasInParallel(
-	ctx context.Context, commit *control.CommitSyncRequest, replicas []recoveryReplica, length int64, need int,
+	ctx context.Context, commit *control.CommitSyncRequest,
+	replicas []recoveryReplica, length int64, need int,
 ) []response[control.UpdateReplicaReply] {
-	pool, id := commit.PoolID, commit.NewStamp
-	return callInParallel(ctx, len(replicas), func(ctx context.Context, i int) (*control.UpdateReplicaReply, error) {
-		c := &replicas[i]
-		return c.peer.UpdateReplica(ctx, &control.UpdateReplicaRequest{PoolID: pool, Block: c.info.Block, RecoveryID: id, NewLength: length})
-	}, func(responses []response[control.UpdateReplicaReply]) bool {
+	poolID, recoveryID := commit.PoolID, commit.NewStamp
+	update := func(ctx context.Context, i int) (*control.UpdateReplicaReply, error) {
+		replica := &replicas[i]
+		return replica.peer.UpdateReplica(ctx, &control.UpdateReplicaRequest{
+			PoolID:     poolID,
+			Block:      replica.info.Block,
+			RecoveryID: recoveryID,
+			NewLength:  length,
+		})
+	}
+
+	enoughUpdated := func(responses []response[control.UpdateReplicaReply]) bool {
 		updated := map[dfs.BlockID]bool{} // a block group may have several replicas of an internal block
-		for i, answer := range responses {
-			if answer.err == nil {
+		for i, resp := range responses {
+			if resp.err == nil {
 				updated[replicas[i].info.Block.ID] = true
 			}
 		}
 		return len(updated) >= need
-	})
+	}
+
+	return callInParallel(ctx, len(replicas), update, enoughUpdated)
 }
 
 // replaceShortReplicasTimeout limits the time that a block recovery spends on replacing replicas
@@ -410,7 +479,9 @@ const replaceShortReplicasTimeout = 5 * time.Second
 // replaceTooShortReplicas copies the recovered block b to DataNodes that have a short replica or
 // none, and returns the DataNodes that received it. This keeps the block's redundancy.
 // Replicas that are not copied here are re-replicated after the file is closed.
-func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, targets []protocol.Target) []protocol.Target {
+func (dn *DataNode) replaceTooShortReplicas(
+	ctx context.Context, b dfs.Block, targets []protocol.Target,
+) []protocol.Target {
 	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
 	defer cancel()
 	return dn.copyRecoveredBlock(ctx, b, targets, len(targets), false)
@@ -426,24 +497,27 @@ func (dn *DataNode) copyRecoveredBlock(
 		return nil
 	}
 
-	responses := callInParallel(ctx, len(targets), func(ctx context.Context, i int) (*struct{}, error) {
+	transfer := func(ctx context.Context, i int) (*struct{}, error) {
 		err := dn.transferReplica(ctx, b, &targets[i], "", nil)
 		if replaceFinalized && errors.Is(err, errTargetHasReplica) {
-			// On Hadoop's DataNodes, only a transfer on behalf of a client does that.
+			// On Hadoop's DataNodes, only a transfer on behalf of a client replaces the replica.
 			err = dn.transferReplica(ctx, b, &targets[i], "redoubt-truncate", nil)
 		}
 		return nil, err
-	}, func(responses []response[struct{}]) bool {
+	}
+	enoughCopied := func(responses []response[struct{}]) bool {
 		hasFailed := func(r response[struct{}]) bool { return r.err != nil }
 		return len(slices.DeleteFunc(slices.Clone(responses), hasFailed)) >= need
-	})
+	}
+	responses := callInParallel(ctx, len(targets), transfer, enoughCopied)
 
-	for i, t := range targets {
+	for i, target := range targets {
 		if err := responses[i].err; err != nil {
-			dn.cfg.Log.Warn("cannot copy a recovered block to a DataNode", "block", b.String(), "at", transferAddr(&t.Node), "err", err)
+			dn.cfg.Log.Warn("cannot copy a recovered block to a DataNode",
+				"block", b.String(), "at", transferAddr(&target.Node), "err", err)
 			continue
 		}
-		replaced = append(replaced, t)
+		replaced = append(replaced, target)
 	}
 	return replaced
 }

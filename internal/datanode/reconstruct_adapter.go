@@ -47,7 +47,12 @@ func (a reconstructAdapter) ReportReceived(r blockstore.Replica) {
 // the replica matches its own checksums but holds the wrong data.
 func (a reconstructAdapter) ReportCorrupt(b dfs.Block, location *protocol.Target, refuted bool) {
 	for _, s := range a.dn.sessions {
-		s.queueBadBlockReport(protocol.BadBlock{Block: b, Nodes: []dfs.DataNodeID{location.Node}, Storages: []string{location.Storage}, Refuted: refuted})
+		s.queueBadBlockReport(protocol.BadBlock{
+			Block:    b,
+			Nodes:    []dfs.DataNodeID{location.Node},
+			Storages: []string{location.Storage},
+			Refuted:  refuted,
+		})
 	}
 }
 
@@ -56,11 +61,16 @@ func (a reconstructAdapter) ReportCorrupt(b dfs.Block, location *protocol.Target
 func (a reconstructAdapter) Sources(ctx context.Context, b dfs.Block) (*control.SourcesReply, error) {
 	var errs []error
 	for _, s := range a.dn.sessionsByNewestEpoch() {
-		reply, err := s.nn.ReconstructionSources(ctx, &control.SourcesRequest{UUID: a.ID().UUID, PoolID: a.dn.state.cluster.PoolID, Block: b})
+		reply, err := s.nn.ReconstructionSources(ctx, &control.SourcesRequest{
+			UUID:   a.ID().UUID,
+			PoolID: a.dn.state.cluster.PoolID,
+			Block:  b,
+		})
 		if err != nil && !dfs.Is(err, dfs.ReplicaNotFound) {
 			errs = append(errs, err) // this NameNode is down or standby; try the next
 			continue
 		}
+
 		if err != nil || len(reply.Sources) == 0 {
 			reply = nil
 		}
@@ -71,41 +81,47 @@ func (a reconstructAdapter) Sources(ctx context.Context, b dfs.Block) (*control.
 
 // serveChainedParityRequest handles one step of a parity computation that is chained across
 // DataNodes. It sends the XOR of its local blocks and the data from the next DataNode.
-func (dn *DataNode) serveChainedParityRequest(c *datatransfer.Conn, q *datatransfer.CustomRequest) (keepAlive bool, err error) {
-	r, client, err := dn.parity.OpenChainedReconstructionStep(q.Body)
+func (dn *DataNode) serveChainedParityRequest(
+	conn *datatransfer.Conn, req *datatransfer.CustomRequest,
+) (keepAlive bool, err error) {
+	source, client, err := dn.parity.OpenChainedReconstructionStep(req.Body)
 	if err != nil {
-		return true, errors.Join(err, dn.sendError(c, err))
+		return true, errors.Join(err, dn.sendError(conn, err))
 	}
-	defer r.Close()
-	typ, per := r.Checksum()
-	sum := datatransfer.Checksum{Type: typ, BytesPer: uint32(per)}
-	head, err := datatransfer.AppendResponse(nil, &datatransfer.Response{Read: &datatransfer.ReadInfo{Checksum: sum, ChunkOffset: r.StartOffset()}})
+	defer source.Close()
+
+	sumType, chunkSize := source.Checksum()
+	sum := datatransfer.Checksum{Type: sumType, BytesPer: uint32(chunkSize)}
+	info := &datatransfer.ReadInfo{Checksum: sum, ChunkOffset: source.StartOffset()}
+	respHeader, err := datatransfer.AppendResponse(nil, &datatransfer.Response{Read: info})
 	if err != nil {
 		return false, err
 	}
-	out := blockSender{
+
+	sender := blockSender{
 		dn:              dn,
-		c:               c,
+		c:               conn,
 		forClient:       client != reconstruct.ReconstructClient,
 		background:      client == reconstruct.ReconstructClient,
 		lastWrite:       time.Now(),
-		packetSize:      int64(r.PieceSize()),
+		packetSize:      int64(source.PieceSize()),
 		flushEachPacket: true,
 	}
-	if _, err := out.sendBlock(head, r, sum); err != nil {
-		if !out.started {
-			return true, errors.Join(err, dn.sendError(c, err))
+	if _, err := sender.sendBlock(respHeader, source, sum); err != nil {
+		if !sender.started {
+			return true, errors.Join(err, dn.sendError(conn, err))
 		}
 		return false, err
 	}
-	if trailer := r.ValidationTrailer(); trailer != nil {
-		if err := dn.sendResponse(c, trailer); err != nil {
+	if trailer := source.ValidationTrailer(); trailer != nil {
+		if err := dn.sendResponse(conn, trailer); err != nil {
 			return false, err
 		}
 	}
-	if err := c.Net.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
+
+	if err := conn.Net.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
 		return false, err
 	}
-	_, err = c.ReadClientReadStatus()
+	_, err = conn.ReadClientReadStatus()
 	return err == nil, err
 }

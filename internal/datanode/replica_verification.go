@@ -56,17 +56,19 @@ func (dn *DataNode) recheckUnusableReplicas() {
 	for backoff.Sleep(dn.ctx, recheckInterval) == nil {
 		due := dn.findDueRechecks()
 		loaded := dn.state.store.LoadDeferredReplicas()
-		for _, r := range loaded {
-			if r.State == dfs.ReplicaFinalized { // the NameNodes took it for corrupt
-				due = append(due, r.Block)
+		for _, replica := range loaded {
+			if replica.State == dfs.ReplicaFinalized { // the NameNodes took it for corrupt
+				due = append(due, replica.Block)
 			}
 		}
+
 		if len(loaded) > 0 {
 			dn.cfg.Log.Info("recovered the replicas that were unavailable since startup", "count", len(loaded))
 			for _, s := range dn.sessions {
 				s.requestFullReport()
 			}
 		}
+
 		dn.verifyReplicas(due)
 	}
 }
@@ -77,14 +79,17 @@ func (dn *DataNode) findDueRechecks() (due []dfs.Block) {
 	dn.state.mu.Lock()
 	defer dn.state.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(dn.state.rechecks)) {
-		r, _ := dn.state.store.Lookup(id)
-		if !r.Corrupt {
+		replica, _ := dn.state.store.Lookup(id)
+		if !replica.Corrupt {
 			delete(dn.state.rechecks, id)
 			continue
 		}
+
 		dn.state.rechecks[id]++
-		if n := dn.state.rechecks[id]; n > 1 && bits.OnesCount(uint(n)) == 1 || n%maxRecheckIntervals == 0 {
-			due = append(due, r.Block)
+		intervals := dn.state.rechecks[id]
+		isPowerOfTwo := intervals > 1 && bits.OnesCount(uint(intervals)) == 1
+		if isPowerOfTwo || intervals%maxRecheckIntervals == 0 {
+			due = append(due, replica.Block)
 		}
 	}
 	return due
@@ -97,6 +102,7 @@ func (dn *DataNode) verifySuspectReplica(id dfs.BlockID) {
 	default:
 		return
 	}
+
 	dn.tasks.trySpawn(func() {
 		defer func() { <-dn.state.suspects }()
 		if r, err := dn.state.store.Lookup(id); err == nil {
@@ -109,14 +115,14 @@ func (dn *DataNode) verifySuspectReplica(id dfs.BlockID) {
 func (dn *DataNode) claimBlocksForVerification(blocks []dfs.Block) []dfs.Block {
 	dn.state.mu.Lock()
 	defer dn.state.mu.Unlock()
-	var begun []dfs.Block
+	var claimed []dfs.Block
 	for _, b := range blocks {
 		if !dn.state.verifying[b.ID] {
 			dn.state.verifying[b.ID] = true
-			begun = append(begun, b)
+			claimed = append(claimed, b)
 		}
 	}
-	return begun
+	return claimed
 }
 
 // verifyAndReportReplica verifies a replica's checksums. A corrupt replica is reported to the
@@ -127,6 +133,7 @@ func (dn *DataNode) verifyAndReportReplica(b dfs.Block) {
 	case <-dn.ctx.Done():
 		return
 	}
+
 	before, _ := dn.state.store.Lookup(b.ID)
 	err := dn.state.store.Verify(dn.ctx, b.ID)
 	<-dn.state.verifiers

@@ -56,34 +56,36 @@ func (dn *DataNode) recoverBlockGroup(
 // and adds them to commit.Targets. Without them, the file could be closed with no redundancy.
 // Blocks that are not replaced here are reconstructed after the file is closed.
 func (dn *DataNode) replaceShortInternalBlocks(
-	ctx context.Context, p dfs.ECPolicy, short []*stripedReplica, commit *control.CommitSyncRequest,
+	ctx context.Context, policy dfs.ECPolicy, short []*stripedReplica, commit *control.CommitSyncRequest,
 ) {
 	group := dfs.Block{ID: commit.Block.ID, GenStamp: commit.NewStamp, Length: commit.NewLength}
-	stripe := &protocol.Stripe{Policy: p, Group: group}
+	stripe := &protocol.Stripe{Policy: policy, Group: group}
 	var sources []protocol.BlockSource
-	for i, t := range commit.Targets {
-		if t.Node.UUID != "" {
-			b := p.InternalBlock(group, i)
-			sources = append(sources, protocol.BlockSource{Block: b, Targets: []protocol.Target{t}})
+	for i, target := range commit.Targets {
+		if target.Node.UUID != "" {
+			block := policy.InternalBlock(group, i)
+			sources = append(sources, protocol.BlockSource{Block: block, Targets: []protocol.Target{target}})
 		}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
 	defer cancel()
-	for _, a := range short {
-		if commit.Targets[a.index].Node.UUID != "" {
+	for _, replica := range short {
+		if commit.Targets[replica.index].Node.UUID != "" {
 			continue
 		}
-		b := p.InternalBlock(group, a.index)
-		send := func(r *reconstruct.Reader) error {
-			return dn.sendReplica(ctx, b, r, datatransfer.StageTransferFinalized, &a.target, "", nil)
+
+		block := policy.InternalBlock(group, replica.index)
+		send := func(reader *reconstruct.Reader) error {
+			return dn.sendReplica(ctx, block, reader, datatransfer.StageTransferFinalized,
+				&replica.target, "", nil)
 		}
-		if err := dn.parity.ReadLostInternalBlock(ctx, stripe, b, sources, send); err != nil {
+		if err := dn.parity.ReadLostInternalBlock(ctx, stripe, block, sources, send); err != nil {
 			dn.cfg.Log.Warn("cannot replace a short internal block during block recovery",
-				"block", b.String(), "at", transferAddr(&a.target.Node), "err", err)
+				"block", block.String(), "at", transferAddr(&replica.target.Node), "err", err)
 			continue
 		}
-		commit.Targets[a.index] = a.target
+		commit.Targets[replica.index] = replica.target
 	}
 }
 
@@ -94,66 +96,83 @@ func truncateBlockGroup(
 	ctx context.Context, cmd protocol.Command, clientFor func(*protocol.Target) control.DataNode,
 	commit *control.CommitSyncRequest, log *slog.Logger,
 ) (short []*stripedReplica, err error) {
-	p := &cmd.Stripe.Policy
-	if !p.Valid() || !cmd.Block.ID.IsStriped() {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "%v is not a block group in %q", cmd.Block, p)
+	policy := &cmd.Stripe.Policy
+	if !policy.Valid() || !cmd.Block.ID.IsStriped() {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "%v is not a block group in %q", cmd.Block, policy)
 	}
 
-	blocks := make([]internalBlockState, p.TotalUnits())
+	blocks := make([]internalBlockState, policy.TotalUnits())
 	var replicas []*stripedReplica
 	for _, src := range cmd.Sources {
 		index := src.Block.ID.Index()
 		if src.Block.ID.Group() != cmd.Block.ID || index >= len(blocks) {
-			return nil, dfs.Errorf(dfs.IllegalArgument, "%v is not an internal block of block group %v in %s", src.Block, cmd.Block, p)
+			return nil, dfs.Errorf(dfs.IllegalArgument,
+				"%v is not an internal block of block group %v in %s",
+				src.Block, cmd.Block, policy)
 		}
+
 		blocks[index].unreachable = blocks[index].unreachable || len(src.Targets) == 0
-		for _, at := range src.Targets {
-			replicas = append(replicas, &stripedReplica{recoveryReplica: recoveryReplica{target: at, peer: clientFor(&at)}, index: index})
+		for _, target := range src.Targets {
+			replicas = append(replicas, &stripedReplica{
+				recoveryReplica: recoveryReplica{target: target, peer: clientFor(&target)},
+				index:           index,
+			})
 		}
 	}
 
 	found, errs := initStripedRecovery(ctx, cmd, replicas, blocks)
-	if i := slices.IndexFunc(errs, func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }); i >= 0 {
+	isSuperseded := func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }
+	if i := slices.IndexFunc(errs, isSuperseded); i >= 0 {
 		return nil, errs[i] // a recovery with a higher ID is in progress
 	}
-	stripes, ok := chooseRecoveredStripeCount(p, blocks)
+
+	stripes, ok := chooseRecoveredStripeCount(policy, blocks)
 	if !ok {
-		return nil, errors.Join(append([]error{errors.New("the unreachable DataNodes may have stripes that the others are missing")}, errs...)...)
+		cause := errors.New("the unreachable DataNodes may have stripes that the others are missing")
+		return nil, errors.Join(append([]error{cause}, errs...)...)
 	}
-	commit.NewLength = stripes * p.StripeSize()
+
+	commit.NewLength = stripes * policy.StripeSize()
 	if stripes == 0 {
 		commit.Delete = true
 		return nil, nil
 	}
 
 	commit.Targets = make([]protocol.Target, len(blocks))
-	length, have := stripes*int64(p.CellSize), 0
-	for _, a := range replicas {
-		if dfs.Is(a.err, dfs.ReplicaNotFound) || (a.err == nil && a.info.Block.Length < length) {
-			short = append(short, a)
+	length := stripes * int64(policy.CellSize)
+	for _, replica := range replicas {
+		isTooShort := replica.err == nil && replica.info.Block.Length < length
+		if isTooShort || dfs.Is(replica.err, dfs.ReplicaNotFound) {
+			short = append(short, replica)
 		}
 	}
 
-	found = slices.DeleteFunc(found, func(a *stripedReplica) bool { return a.info.Block.Length < length })
+	found = slices.DeleteFunc(found, func(replica *stripedReplica) bool {
+		return replica.info.Block.Length < length
+	})
 	long := make([]recoveryReplica, len(found))
-	for i, a := range found {
-		long[i] = a.recoveryReplica
+	for i, replica := range found {
+		long[i] = replica.recoveryReplica
 	}
-	for i, answer := range updateReplicasInParallel(ctx, commit, long, length, p.Data) {
-		a := found[i]
-		a.err = answer.err
-		if a.err == nil {
-			a.target.Storage = answer.value.Storage
+
+	updated := 0 // number of distinct internal blocks
+	for i, resp := range updateReplicasInParallel(ctx, commit, long, length, policy.Data) {
+		replica := found[i]
+		replica.err = resp.err
+		if replica.err != nil {
+			errs = append(errs, fmt.Errorf("update internal block %d at %s: %w",
+				replica.index, replica.target.Node.UUID, replica.err))
+			continue
 		}
-		if a.err != nil {
-			errs = append(errs, fmt.Errorf("update internal block %d at %s: %w", a.index, a.target.Node.UUID, a.err))
-		} else if commit.Targets[a.index].Node.UUID == "" {
-			commit.Targets[a.index] = a.target
-			have++
+
+		replica.target.Storage = resp.value.Storage
+		if commit.Targets[replica.index].Node.UUID == "" {
+			commit.Targets[replica.index] = replica.target
+			updated++
 		}
 	}
 
-	if have < p.Data {
+	if updated < policy.Data {
 		return nil, errors.Join(errs...)
 	}
 	for _, err := range errs {
@@ -170,37 +189,44 @@ func initStripedRecovery(
 	replicas []*stripedReplica,
 	blocks []internalBlockState,
 ) (found []*stripedReplica, errs []error) {
-	responses := callInParallel(ctx, len(replicas), func(ctx context.Context, i int) (*protocol.Replica, error) {
-		unit := dfs.Block{ID: cmd.Block.ID + dfs.BlockID(replicas[i].index), GenStamp: cmd.Block.GenStamp}
-		return replicas[i].peer.InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: unit, RecoveryID: cmd.RecoveryID})
-	}, func(responses []response[protocol.Replica]) bool {
-		answered := slices.DeleteFunc(slices.Clone(responses), func(r response[protocol.Replica]) bool {
-			return errors.Is(r.err, errNoResponse)
+	initRecovery := func(ctx context.Context, i int) (*protocol.Replica, error) {
+		id := cmd.Block.ID + dfs.BlockID(replicas[i].index)
+		return replicas[i].peer.InitRecovery(ctx, &control.InitRecoveryRequest{
+			PoolID:     cmd.PoolID,
+			Block:      dfs.Block{ID: id, GenStamp: cmd.Block.GenStamp},
+			RecoveryID: cmd.RecoveryID,
 		})
-		return len(answered) >= cmd.Stripe.Policy.Data
-	})
+	}
+	enoughResponded := func(responses []response[protocol.Replica]) bool {
+		isSilent := func(r response[protocol.Replica]) bool { return errors.Is(r.err, errNoResponse) }
+		return len(slices.DeleteFunc(slices.Clone(responses), isSilent)) >= cmd.Stripe.Policy.Data
+	}
+	responses := callInParallel(ctx, len(replicas), initRecovery, enoughResponded)
 
-	for i, a := range replicas {
-		a.err = responses[i].err
-		if a.err == nil {
-			a.info = *responses[i].value
+	for i, replica := range replicas {
+		replica.err = responses[i].err
+		if replica.err == nil {
+			replica.info = *responses[i].value
 		}
 	}
-	for _, a := range replicas {
-		u, b := &blocks[a.index], a.info.Block
+
+	for _, replica := range replicas {
+		state, block := &blocks[replica.index], replica.info.Block
 		switch {
-		case dfs.Is(a.err, dfs.ReplicaNotFound):
-		case a.err != nil:
+		case dfs.Is(replica.err, dfs.ReplicaNotFound):
+		case replica.err != nil:
 			// A DataNode that refuses the call may be back in seconds. A silent one is not awaited,
 			// because an open block group has no acknowledged data.
-			u.unreachable = u.unreachable || !errors.Is(a.err, errNoResponse) || ctx.Err() != nil
-			errs = append(errs, fmt.Errorf("init recovery of internal block %d at %s: %w", a.index, a.target.Node.UUID, a.err))
-		case b.GenStamp >= cmd.Block.GenStamp && a.info.State <= dfs.ReplicaRWR:
-			found = append(found, a)
-			if final := a.info.State == dfs.ReplicaFinalized; b.Length > u.length {
-				u.length = b.Length
-				u.finalized = final && b.GenStamp == cmd.Block.GenStamp
-				u.recovered = final && b.GenStamp > cmd.Block.GenStamp
+			state.unreachable = state.unreachable || !errors.Is(replica.err, errNoResponse) || ctx.Err() != nil
+			errs = append(errs, fmt.Errorf("init recovery of internal block %d at %s: %w",
+				replica.index, replica.target.Node.UUID, replica.err))
+		case block.GenStamp >= cmd.Block.GenStamp && replica.info.State <= dfs.ReplicaRWR:
+			found = append(found, replica)
+			if block.Length > state.length {
+				isFinalized := replica.info.State == dfs.ReplicaFinalized
+				state.length = block.Length
+				state.finalized = isFinalized && block.GenStamp == cmd.Block.GenStamp
+				state.recovered = isFinalized && block.GenStamp > cmd.Block.GenStamp
 			}
 		}
 	}
@@ -214,22 +240,25 @@ func initStripedRecovery(
 // DataNodes if they could only add stripes that were still in flight. It waits if the whole group
 // would be lost, or if the writer had finalized the group. The wait is bounded: once a DataNode is
 // stale, the NameNode's command omits its internal block, provided that k others remain.
-func chooseRecoveredStripeCount(p *dfs.ECPolicy, blocks []internalBlockState) (stripes int64, ok bool) {
-	cell := int64(p.CellSize)
-	longest, finalized := cell, false
-	for _, u := range blocks {
-		longest, finalized = max(longest, u.length), finalized || u.finalized
+func chooseRecoveredStripeCount(policy *dfs.ECPolicy, blocks []internalBlockState) (stripes int64, ok bool) {
+	cellSize := int64(policy.CellSize)
+	longest, finalized := cellSize, false
+	for _, block := range blocks {
+		longest = max(longest, block.length)
+		finalized = finalized || block.finalized
 	}
+
+	// In the best case, each unreachable DataNode has the longest block, rounded up to a cell.
 	bestCase := slices.Clone(blocks)
 	for i := range bestCase {
 		if bestCase[i].unreachable {
-			bestCase[i].length = (longest + cell - 1) / cell * cell
+			bestCase[i].length = (longest + cellSize - 1) / cellSize * cellSize
 		}
 	}
 
-	stripes = countFullStripes(p, blocks)
+	stripes = countFullStripes(policy, blocks)
 	losesOnlyInFlight := stripes > 0 && !finalized
-	return stripes, losesOnlyInFlight || stripes >= countFullStripes(p, bestCase)
+	return stripes, losesOnlyInFlight || stripes >= countFullStripes(policy, bestCase)
 }
 
 // countFullStripes counts the stripes present on enough internal blocks to be decoded. The last
@@ -237,19 +266,22 @@ func chooseRecoveredStripeCount(p *dfs.ECPolicy, blocks []internalBlockState) (s
 //
 // A partial last stripe can look full, because the writer adds whole parity cells on close. Keeping
 // that stripe would append zeros that were never written.
-func countFullStripes(p *dfs.ECPolicy, blocks []internalBlockState) int64 {
-	cell := int64(p.CellSize)
+func countFullStripes(policy *dfs.ECPolicy, blocks []internalBlockState) int64 {
+	cellSize := int64(policy.CellSize)
 	lengths := make([]int64, len(blocks))
-	for i, u := range blocks {
-		lengths[i] = u.length
+	for i, block := range blocks {
+		lengths[i] = block.length
 	}
 	slices.Sort(lengths)
-	stripes := lengths[len(blocks)-p.Data] / cell
-	end := stripes * cell
-	continued := slices.ContainsFunc(blocks, func(u internalBlockState) bool {
-		return u.length > end || (u.recovered && u.length == end)
+	stripes := lengths[len(blocks)-policy.Data] / cellSize
+	end := stripes * cellSize
+
+	// The last stripe is full if a block goes on after it, if an earlier recovery has kept it, or
+	// if the last data block has its whole cell.
+	continued := slices.ContainsFunc(blocks, func(block internalBlockState) bool {
+		return block.length > end || (block.recovered && block.length == end)
 	})
-	if continued || blocks[p.Data-1].length >= end {
+	if continued || blocks[policy.Data-1].length >= end {
 		return stripes
 	}
 	return stripes - 1
