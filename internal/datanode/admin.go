@@ -13,9 +13,9 @@ import (
 
 // CheckSuperuser returns an error unless the caller is the superuser. As in Hadoop, the error does
 // not name the operation.
-func (dn *DataNode) CheckSuperuser(c *protocol.Caller, _ string) error {
-	if s := dn.cfg.Superuser; s == "" || c.User != s {
-		return fmt.Errorf("Access denied for user %s. Superuser privilege is required", c.User)
+func (dn *DataNode) CheckSuperuser(caller *protocol.Caller, _ string) error {
+	if superuser := dn.cfg.Superuser; superuser == "" || caller.User != superuser {
+		return fmt.Errorf("Access denied for user %s. Superuser privilege is required", caller.User)
 	}
 	return nil
 }
@@ -24,16 +24,17 @@ func (dn *DataNode) CheckSuperuser(c *protocol.Caller, _ string) error {
 // byte of the block b. The error is dfs.ReplicaNotFound if there is no current replica, and
 // dfs.Unavailable if the replica may have lost writes.
 func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, error) {
-	r, err := dn.state.store.LookupAsReported(b)
+	replica, err := dn.state.store.LookupAsReported(b)
 	switch {
 	case dfs.Is(err, dfs.ReplicaNotFound), poolID != dn.state.cluster.PoolID:
 		return 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %s:%s", poolID, b)
 	case err != nil:
 		return 0, err
-	case r.State == dfs.ReplicaRWR:
-		return 0, dfs.Errorf(dfs.Unavailable, "Replica %s:%s is waiting to be recovered, so its length is unknown", poolID, b)
+	case replica.State == dfs.ReplicaRWR:
+		return 0, dfs.Errorf(dfs.Unavailable,
+			"Replica %s:%s is waiting to be recovered, so its length is unknown", poolID, b)
 	}
-	return r.Visible, nil
+	return replica.Visible, nil
 }
 
 // TriggerBlockReport sends pending incremental block reports immediately, and a full block report
@@ -44,6 +45,7 @@ func (dn *DataNode) TriggerBlockReport(full bool, nameNode string) error {
 		if nameNode != "" && !isSameAddress(s.addr, nameNode) {
 			continue
 		}
+
 		found = true
 		if full {
 			s.requestFullReport()
@@ -51,6 +53,7 @@ func (dn *DataNode) TriggerBlockReport(full bool, nameNode string) error {
 		}
 		signalWithoutBlocking(s.reportNow)
 	}
+
 	if !found {
 		return dfs.Errorf(dfs.IllegalArgument, "%s is not a NameNode of this DataNode", nameNode)
 	}
@@ -63,9 +66,9 @@ func isSameAddress(a, b string) bool {
 	if a == b {
 		return true
 	}
-	x, errA := net.ResolveTCPAddr("tcp", a)
-	y, errB := net.ResolveTCPAddr("tcp", b)
-	return errA == nil && errB == nil && x.Port == y.Port && x.IP.Equal(y.IP)
+	tcpA, errA := net.ResolveTCPAddr("tcp", a)
+	tcpB, errB := net.ResolveTCPAddr("tcp", b)
+	return errA == nil && errB == nil && tcpA.Port == tcpB.Port && tcpA.IP.Equal(tcpB.IP)
 }
 
 // PoolID returns the block pool ID. Call it only after the Opened channel is closed.

@@ -126,7 +126,7 @@ type Limits struct {
 	ScrubBandwidth    int64         // scrub bytes/s per disk; default 1 MiB; negative disables it
 	ScrubPeriod       time.Duration // time between the starts of scrub passes; default 3 weeks
 	ReportReplicas    int           // replicas per RPC of a full block report
-	GroupBandwidth    int64         // bytes/s read for parity encoding and reconstruction; 0 is unlimited
+	GroupBandwidth    int64         // bytes/s read for parity and reconstruction; 0 is unlimited
 	DegradedStreams   int           // maximum degraded reads that compute at a time; default 16
 	// DirectoryScanInterval is the time between two searches for vanished replica files. The
 	// default is 6 hours, and a negative value disables them.
@@ -145,6 +145,7 @@ func (c Config) WithDefaults() Config {
 	if c.MaxFeatureLevel == 0 {
 		c.MaxFeatureLevel = feature.Latest
 	}
+
 	setDefaultIfZero(&c.Timeouts.Read, 75*time.Second)
 	setDefaultIfZero(&c.Timeouts.Packet, c.Timeouts.Read)
 	setDefaultIfZero(&c.Timeouts.Write, 480*time.Second)
@@ -152,6 +153,7 @@ func (c Config) WithDefaults() Config {
 	setDefaultIfZero(&c.Timeouts.Dial, 20*time.Second)
 	setDefaultIfZero(&c.Timeouts.Visible, 3*time.Second)
 	setDefaultIfZero(&c.Timeouts.Disk, 10*time.Minute)
+
 	setDefaultIfZero(&c.Limits.Streams, 4096)
 	setDefaultIfZero(&c.Limits.BalanceBandwidth, 100<<20)
 	setDefaultIfZero(&c.Limits.BalanceMoves, 100)
@@ -161,8 +163,10 @@ func (c Config) WithDefaults() Config {
 	setDefaultIfZero(&c.Limits.ReportReplicas, 1_000_000)
 	setDefaultIfZero(&c.Limits.DegradedStreams, 16)
 	setDefaultIfZero(&c.Limits.Rebuilds, 8)
+
 	setDefaultIfZero(&c.Striped.ReadTimeout, 5*time.Second)
 	setDefaultIfZero(&c.Striped.ChecksumTimeout, 3*time.Second)
+
 	if len(c.ShortCircuit.SharedMemoryDirs) == 0 {
 		c.ShortCircuit.SharedMemoryDirs = []string{"/dev/shm", "/tmp"}
 	}
@@ -172,6 +176,7 @@ func (c Config) WithDefaults() Config {
 	if c.Dial == nil {
 		c.Dial = hadooprpc.DialTCP
 	}
+
 	if c.Observe == nil {
 		c.Observe = func(datatransfer.Op, time.Duration, error) {}
 	}
@@ -209,48 +214,74 @@ func CheckAddress(addr string) error {
 // Validate returns all errors in the configuration, joined.
 func (c *Config) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("datanode: "+format, args...)) }
+	reject := func(format string, args ...any) {
+		errs = append(errs, fmt.Errorf("datanode: "+format, args...))
+	}
+
 	if c.FS == nil {
-		bad("no file system")
+		reject("no file system")
 	}
 	if len(c.Volumes)+len(c.Arrays) == 0 {
-		bad("no volumes")
+		reject("no volumes")
 	}
 	seen := make(map[string]bool)
 	for _, v := range c.Volumes {
 		if dir := path.Clean(v.Dir); seen[dir] {
-			bad("volume %s is listed twice", dir)
+			reject("volume %s is listed twice", dir)
 		} else {
 			seen[dir] = true
 		}
 	}
 	errs = append(errs, c.validateRAIDArrays()...)
+
 	if len(c.NameNodes) == 0 {
-		bad("no NameNode")
+		reject("no NameNode")
 	}
-	for _, a := range c.NameNodes {
-		if err := CheckAddress(a); err != nil {
-			bad("NameNode %q: %v", a, err)
+	for _, addr := range c.NameNodes {
+		if err := CheckAddress(addr); err != nil {
+			reject("NameNode %q: %v", addr, err)
 		}
 	}
 	if c.Address.IP != "" && net.ParseIP(c.Address.IP) == nil {
-		bad("IP %q is not a literal address", c.Address.IP)
+		reject("IP %q is not a literal address", c.Address.IP)
 	}
-	t := c.Timeouts
-	for name, d := range map[string]time.Duration{"read": t.Read, "packet": t.Packet, "write": t.Write, "keep-alive": t.KeepAlive, "dial": t.Dial,
-		"visible": t.Visible, "heartbeat": t.Heartbeat, "report": t.Report,
-		"disk": t.Disk, "striped read": c.Striped.ReadTimeout, "striped checksum": c.Striped.ChecksumTimeout} {
+
+	timeouts := map[string]time.Duration{
+		"read":             c.Timeouts.Read,
+		"packet":           c.Timeouts.Packet,
+		"write":            c.Timeouts.Write,
+		"keep-alive":       c.Timeouts.KeepAlive,
+		"dial":             c.Timeouts.Dial,
+		"visible":          c.Timeouts.Visible,
+		"heartbeat":        c.Timeouts.Heartbeat,
+		"report":           c.Timeouts.Report,
+		"disk":             c.Timeouts.Disk,
+		"striped read":     c.Striped.ReadTimeout,
+		"striped checksum": c.Striped.ChecksumTimeout,
+	}
+	for name, d := range timeouts {
 		if d < 0 {
-			bad("%s timeout is negative: %v", name, d)
+			reject("%s timeout is negative: %v", name, d)
 		}
 	}
-	l := c.Limits
-	for name, n := range map[string]int64{"reserved bytes": c.Reserved, "streams": int64(l.Streams), "transfer bandwidth": l.TransferBandwidth,
-		"balancing bandwidth": l.BalanceBandwidth, "balancing moves": int64(l.BalanceMoves), "scrub period": int64(l.ScrubPeriod),
-		"replicas in a report": int64(l.ReportReplicas), "parity bandwidth": l.GroupBandwidth, "degraded streams": int64(l.DegradedStreams),
-		"rebuilds": int64(l.Rebuilds), "reconstruction read bandwidth": c.Striped.ReadBandwidth, "reconstruction write bandwidth": c.Striped.WriteBandwidth} {
+
+	limits := map[string]int64{
+		"reserved bytes":                 c.Reserved,
+		"streams":                        int64(c.Limits.Streams),
+		"transfer bandwidth":             c.Limits.TransferBandwidth,
+		"balancing bandwidth":            c.Limits.BalanceBandwidth,
+		"balancing moves":                int64(c.Limits.BalanceMoves),
+		"scrub period":                   int64(c.Limits.ScrubPeriod),
+		"replicas in a report":           int64(c.Limits.ReportReplicas),
+		"parity bandwidth":               c.Limits.GroupBandwidth,
+		"degraded streams":               int64(c.Limits.DegradedStreams),
+		"rebuilds":                       int64(c.Limits.Rebuilds),
+		"reconstruction read bandwidth":  c.Striped.ReadBandwidth,
+		"reconstruction write bandwidth": c.Striped.WriteBandwidth,
+	}
+	for name, n := range limits {
 		if n < 0 {
-			bad("%s: %d is negative", name, n)
+			reject("%s: %d is negative", name, n)
 		}
 	}
 	return errors.Join(errs...)
@@ -285,8 +316,15 @@ func (a ArrayConfig) Name() string {
 }
 
 func (a ArrayConfig) toRAIDArrayConfig(c *Config) array.Config {
-	return array.Config{FS: c.FS, Members: a.Members, Spares: a.Spares, Unit: a.Unit, LogBudget: a.LogBudget,
-		StallTimeout: min(c.Timeouts.Disk, vfs.DefaultStallTimeout)} // the other disks are its substitute
+	return array.Config{
+		FS:        c.FS,
+		Members:   a.Members,
+		Spares:    a.Spares,
+		Unit:      a.Unit,
+		LogBudget: a.LogBudget,
+		// A stalled disk can be given up early, because the other disks substitute for it.
+		StallTimeout: min(c.Timeouts.Disk, vfs.DefaultStallTimeout),
+	}
 }
 
 // validateRAIDArrays returns the errors in the RAID-5 configurations, such as a directory used
@@ -299,22 +337,26 @@ func (c *Config) validateRAIDArrays() []error {
 			volumeDirs[path.Clean(v.Dir)] = true
 		}
 	}
-	taken := map[string]bool{}
-	for _, a := range c.Arrays {
-		if err := a.toRAIDArrayConfig(c).Validate(); err != nil {
-			errs = append(errs, fmt.Errorf("datanode: %s: %w", a.Name(), err))
+
+	arrayDirs := map[string]bool{}
+	for _, arr := range c.Arrays {
+		if err := arr.toRAIDArrayConfig(c).Validate(); err != nil {
+			errs = append(errs, fmt.Errorf("datanode: %s: %w", arr.Name(), err))
 		}
-		for _, m := range slices.Concat(a.Members, a.Spares) {
-			if m.FS != nil && m.FS != c.FS {
+
+		for _, member := range slices.Concat(arr.Members, arr.Spares) {
+			if member.FS != nil && member.FS != c.FS {
 				continue
 			}
-			dir := path.Clean(m.Dir)
-			if volumeDirs[dir] || taken[dir] {
-				errs = append(errs, fmt.Errorf("datanode: %s: %s is used by another volume, too", a.Name(), dir))
+			dir := path.Clean(member.Dir)
+			if volumeDirs[dir] || arrayDirs[dir] {
+				errs = append(errs,
+					fmt.Errorf("datanode: %s: %s is used by another volume, too", arr.Name(), dir))
 			}
 		}
-		for _, m := range slices.Concat(a.Members, a.Spares) {
-			taken[path.Clean(m.Dir)] = true
+
+		for _, member := range slices.Concat(arr.Members, arr.Spares) {
+			arrayDirs[path.Clean(member.Dir)] = true
 		}
 	}
 	return errs

@@ -66,7 +66,7 @@ func (t *Timing) Get() (n int64, mean time.Duration) {
 
 // isLocalConn reports whether c's peer is on this machine or, as with WebHDFS, in this process.
 func isLocalConn(c net.Conn) bool {
-	from, ok := c.RemoteAddr().(*net.TCPAddr)
-	to, also := c.LocalAddr().(*net.TCPAddr)
-	return !ok || !also || from.IP.Equal(to.IP)
+	remote, isRemoteTCP := c.RemoteAddr().(*net.TCPAddr)
+	local, isLocalTCP := c.LocalAddr().(*net.TCPAddr)
+	return !isRemoteTCP || !isLocalTCP || remote.IP.Equal(local.IP)
 }

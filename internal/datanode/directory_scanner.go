@@ -35,12 +35,12 @@ func (dn *DataNode) scanDirectories() {
 		case <-dn.state.scanNow:
 		}
 
-		for _, v := range dn.Volumes() {
-			requests := scanners[v.Storage]
+		for _, volume := range dn.Volumes() {
+			requests := scanners[volume.Storage]
 			if requests == nil {
 				requests = make(chan struct{}, 1)
-				scanners[v.Storage] = requests
-				dn.tasks.trySpawn(func() { dn.scanVolumeOnRequest(v.Storage, requests) })
+				scanners[volume.Storage] = requests
+				dn.tasks.trySpawn(func() { dn.scanVolumeOnRequest(volume.Storage, requests) })
 			}
 			signalWithoutBlocking(requests)
 		}

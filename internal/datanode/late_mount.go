@@ -21,12 +21,12 @@ import (
 // because their paths have come to lead elsewhere. volumes is the result of Volumes.
 func (dn *DataNode) ListChangedPaths(volumes []blockstore.VolumeState) (dirs []string) {
 	arrays := dn.listRAIDArrays()
-	for _, v := range volumes {
-		i := slices.IndexFunc(arrays, func(a volumeArray) bool { return a.volume == v.Dir })
+	for _, volume := range volumes {
+		i := slices.IndexFunc(arrays, func(a volumeArray) bool { return a.volume == volume.Dir })
 		if i >= 0 {
 			dirs = append(dirs, arrays[i].ListChangedPaths()...)
-		} else if errors.Is(v.Err, vfs.ErrPathChanged) {
-			dirs = append(dirs, v.Dir)
+		} else if errors.Is(volume.Err, vfs.ErrPathChanged) {
+			dirs = append(dirs, volume.Dir)
 		}
 	}
 	return dirs
@@ -39,14 +39,19 @@ const lastHeartbeatTimeout = 3 * time.Second
 // because a mere restart would leave replicas behind.
 func (dn *DataNode) stopForFailedVolumes(cause error) {
 	defer dn.stopWithError(cause)
+
 	volumes := dn.Volumes()
 	req := &control.HeartbeatRequest{
-		UUID: dn.ID().UUID, Process: dn.state.fence.processID, Lifeline: true,
-		Storages: storageReports(volumes), ChangedPaths: dn.ListChangedPaths(volumes),
+		UUID:         dn.ID().UUID,
+		Process:      dn.state.fence.processID,
+		Lifeline:     true,
+		Storages:     storageReports(volumes),
+		ChangedPaths: dn.ListChangedPaths(volumes),
 	}
 	if len(req.ChangedPaths) == 0 {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(dn.ctx, lastHeartbeatTimeout)
 	defer cancel()
 	var calls sync.WaitGroup
@@ -65,17 +70,20 @@ func (dn *DataNode) importVolumes(store *blockstore.Store) error {
 	for _, a := range dn.cfg.ImportArrays {
 		errs = append(errs, dn.importArray(store, a))
 	}
+
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("datanode: %w; fix the cause, or remove the volume from redoubt.datanode.import.dir", err)
+		return fmt.Errorf("datanode: %w; fix the cause, "+
+			"or remove the volume from redoubt.datanode.import.dir", err)
 	}
 	return nil
 }
 
-func (dn *DataNode) importVolume(store *blockstore.Store, v blockstore.VolumeConfig) error {
-	dn.cfg.Log.Info("importing a volume", "dir", v.Label())
-	copied, err := store.ImportVolume(dn.ctx, v)
+func (dn *DataNode) importVolume(store *blockstore.Store, volume blockstore.VolumeConfig) error {
+	dn.cfg.Log.Info("importing a volume", "dir", volume.Label())
+	copied, err := store.ImportVolume(dn.ctx, volume)
 	if err == nil {
-		dn.cfg.Log.Info("volume imported; remove it from redoubt.datanode.import.dir", "dir", v.Label(), "replicas", copied)
+		dn.cfg.Log.Info("volume imported; remove it from redoubt.datanode.import.dir",
+			"dir", volume.Label(), "replicas", copied)
 	}
 	return err
 }
@@ -87,6 +95,13 @@ func (dn *DataNode) importArray(store *blockstore.Store, a ArrayConfig) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", a.Name(), err)
 	}
-	err = dn.importVolume(store, blockstore.VolumeConfig{FS: arr, Dir: "/", Type: a.Type, Name: a.Name(), NoWAL: true})
+
+	err = dn.importVolume(store, blockstore.VolumeConfig{
+		FS:    arr,
+		Dir:   "/",
+		Type:  a.Type,
+		Name:  a.Name(),
+		NoWAL: true,
+	})
 	return errors.Join(err, arr.Close())
 }

@@ -36,62 +36,65 @@ type volumeArray struct {
 // openRAIDArrays opens the configured arrays as volumes. An array that cannot use its disks
 // becomes a failed volume. An invalid configuration is an error.
 func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
-	var vols []blockstore.VolumeConfig
-	for _, a := range dn.cfg.Arrays {
-		name := a.Name()
-		cfg := a.toRAIDArrayConfig(&dn.cfg)
+	var volumes []blockstore.VolumeConfig
+	for _, configured := range dn.cfg.Arrays {
+		name := configured.Name()
+		cfg := configured.toRAIDArrayConfig(&dn.cfg)
 		cfg.QuarantineDir = blockstore.QuarantineDir
 		cfg.OnEvent = func(e array.Event) { dn.handleRAIDArrayEvent(name, e) }
+
 		// An array has a log of its own for small writes.
-		v := blockstore.VolumeConfig{Dir: "/", Type: a.Type, Name: name, NoWAL: true}
+		volume := blockstore.VolumeConfig{Dir: "/", Type: configured.Type, Name: name, NoWAL: true}
 		// The whole volume fails only after the array has had its chance to bypass one disk.
-		v.StallTimeout = max(dn.cfg.Timeouts.Disk, cfg.StallTimeout+cfg.StallTimeout/4)
+		volume.StallTimeout = max(dn.cfg.Timeouts.Disk, cfg.StallTimeout+cfg.StallTimeout/4)
+
 		arr, err := array.Open(cfg)
 		switch {
 		case array.IsConfigError(err):
 			return nil, errors.Join(fmt.Errorf("datanode: %s: %w", name, err), dn.closeRAIDArrays())
 		case err != nil:
-			v.Err = err
+			volume.Err = err
 		default:
-			v.FS = arr
+			volume.FS = arr
 			dn.arrays.mu.Lock()
-			dn.arrays.list = append(dn.arrays.list, volumeArray{arr, name, a.NoTails})
+			dn.arrays.list = append(dn.arrays.list, volumeArray{arr, name, configured.NoTails})
 			dn.arrays.mu.Unlock()
 		}
-		vols = append(vols, v)
+		volumes = append(volumes, volume)
 	}
-	return vols, nil
+	return volumes, nil
 }
 
-func (dn *DataNode) handleRAIDArrayEvent(name string, e array.Event) {
-	dn.cfg.OnArray(e.Kind)
+func (dn *DataNode) handleRAIDArrayEvent(name string, event array.Event) {
+	dn.cfg.OnArray(event.Kind)
 	log := dn.cfg.Log.Warn
-	switch e.Kind {
+	switch event.Kind {
 	case array.RebuildStarted, array.RebuildFinished, array.MemberMoved, array.UnitRepaired:
 		log = dn.cfg.Log.Info
 	}
-	attrs := []any{"array", name}
-	if e.Dir != "" {
-		attrs = append(attrs, "dir", e.Dir)
-	}
-	if e.File != "" {
-		attrs = append(attrs, "file", e.File)
-	}
-	if e.Err != nil {
-		attrs = append(attrs, "err", e.Err)
-	}
-	log("array: "+string(e.Kind), attrs...)
 
-	if e.Kind == array.UnitCorrupt { // the disk may have lost whole files
+	attrs := []any{"array", name}
+	if event.Dir != "" {
+		attrs = append(attrs, "dir", event.Dir)
+	}
+	if event.File != "" {
+		attrs = append(attrs, "file", event.File)
+	}
+	if event.Err != nil {
+		attrs = append(attrs, "err", event.Err)
+	}
+	log("array: "+string(event.Kind), attrs...)
+
+	if event.Kind == array.UnitCorrupt { // the disk may have lost whole files
 		dn.requestDirectoryScan()
 	}
 
 	// Only a rebuild names a disk. A scrub verifies the replicas of its corrupt stripes itself.
-	if e.Kind == array.StripeCorrupt && e.Dir != "" {
+	if event.Kind == array.StripeCorrupt && event.Dir != "" {
 		dn.tasks.trySpawn(func() {
 			select {
 			case <-dn.state.opened: // a rebuild can begin before the block store is open
-				dn.verifyReplicasOfStripes([]array.CorruptStripe{{File: e.File}})
+				dn.verifyReplicasOfStripes([]array.CorruptStripe{{File: event.File}})
 			case <-dn.ctx.Done():
 			}
 		})
@@ -103,6 +106,7 @@ func (dn *DataNode) closeRAIDArrays() error {
 	list := dn.arrays.list
 	dn.arrays.list = nil
 	dn.arrays.mu.Unlock()
+
 	var errs []error
 	for _, a := range list {
 		errs = append(errs, a.Close())
@@ -116,10 +120,12 @@ func (dn *DataNode) RAIDArrayStatuses() (all []dfs.ArrayStatus) {
 	if len(arrays) == 0 {
 		return nil
 	}
+
 	storages := map[string]string{}
 	for _, v := range dn.Volumes() {
 		storages[v.Dir] = v.Storage
 	}
+
 	for _, a := range arrays {
 		status := a.Status()
 		status.Storage = storages[a.volume]
@@ -135,33 +141,44 @@ func (dn *DataNode) listRAIDArrays() []volumeArray {
 }
 
 // ArrayStatus handles the RPC that returns the status of the DataNode's RAID-5 arrays.
-func (dn *DataNode) ArrayStatus(context.Context, *control.ArrayStatusRequest) (*control.ArrayStatusReply, error) {
+func (dn *DataNode) ArrayStatus(
+	context.Context, *control.ArrayStatusRequest,
+) (*control.ArrayStatusReply, error) {
 	reply := &control.ArrayStatusReply{}
 	reply.Arrays = append(reply.Arrays, dn.RAIDArrayStatuses()...)
 	return reply, nil
 }
 
 // ArrayReplace handles the RPC that replaces a failed disk of a RAID-5 array, or takes it back.
-func (dn *DataNode) ArrayReplace(_ context.Context, req *control.ArrayReplaceRequest) (*control.ArrayReplaceReply, error) {
+func (dn *DataNode) ArrayReplace(
+	_ context.Context, req *control.ArrayReplaceRequest,
+) (*control.ArrayReplaceReply, error) {
 	if !filepath.IsAbs(req.Old) || !filepath.IsAbs(req.New) {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "want absolute directories, got %q and %q", req.Old, req.New)
+		return nil, dfs.Errorf(dfs.IllegalArgument, "want absolute directories, got %q and %q",
+			req.Old, req.New)
 	}
 	if err := dn.checkReplacementDirUnused(req.Old, req.New); err != nil {
 		return nil, err
 	}
+
 	for _, arr := range dn.listRAIDArrays() {
-		for _, m := range arr.Status().Members {
-			if path.Clean(m.Dir) != path.Clean(req.Old) {
+		for _, member := range arr.Status().Members {
+			if path.Clean(member.Dir) != path.Clean(req.Old) {
 				continue
 			}
-			if arr.ProbeDisk(m.Dir) {
-				return nil, dfs.Errorf(dfs.IllegalArgument, "%[1]s still works, and a rebuild without it could lose data. "+
-					"Copy it instead: stop the DataNode, run cp -a %[2]s %[3]s, replace the path in dfs.datanode.data.dir, "+
-					"start the DataNode, and run fs dfsadmin -raidVerify. To remove the disk from a healthy array "+
-					"without a copy, unmount it or rename its directory, and repeat this command",
-					m.Dir, shellquote.Quote(m.Dir+"/."), shellquote.Quote(req.New))
+
+			if arr.ProbeDisk(member.Dir) {
+				return nil, dfs.Errorf(dfs.IllegalArgument,
+					"%[1]s still works, and a rebuild without it could lose data. "+
+						"Copy it instead: stop the DataNode, run cp -a %[2]s %[3]s, "+
+						"replace the path in dfs.datanode.data.dir, "+
+						"start the DataNode, and run fs dfsadmin -raidVerify. "+
+						"To remove the disk from a healthy array without a copy, "+
+						"unmount it or rename its directory, and repeat this command",
+					member.Dir, shellquote.Quote(member.Dir+"/."), shellquote.Quote(req.New))
 			}
-			if err := arr.Replace(m.Dir, req.New); err != nil {
+
+			if err := arr.Replace(member.Dir, req.New); err != nil {
 				return nil, dfs.Errorf(dfs.IllegalArgument, "%v", err)
 			}
 			return &control.ArrayReplaceReply{ID: arr.Status().ID}, nil
@@ -179,10 +196,12 @@ func (dn *DataNode) checkReplacementDirUnused(oldDir, newDir string) error {
 			return dfs.Errorf(dfs.IllegalArgument, "%s is a separate volume", newDir)
 		}
 	}
+
 	for _, arr := range dn.listRAIDArrays() {
-		for _, m := range arr.Status().Members {
-			if path.Clean(m.Dir) == newDir && (newDir != oldDir || m.State != array.Failed.String()) {
-				return dfs.Errorf(dfs.IllegalArgument, "%s is already disk %d of an array", newDir, m.Place)
+		for _, member := range arr.Status().Members {
+			if path.Clean(member.Dir) == newDir && (newDir != oldDir || member.State != array.Failed.String()) {
+				return dfs.Errorf(dfs.IllegalArgument, "%s is already disk %d of an array",
+					newDir, member.Place)
 			}
 		}
 	}
@@ -191,22 +210,34 @@ func (dn *DataNode) checkReplacementDirUnused(oldDir, newDir string) error {
 
 // ArrayVerify handles the RPC that verifies and repairs every stripe of the DataNode's RAID-5
 // arrays.
-func (dn *DataNode) ArrayVerify(ctx context.Context, _ *control.ArrayVerifyRequest) (*control.ArrayVerifyReply, error) {
+func (dn *DataNode) ArrayVerify(
+	ctx context.Context, _ *control.ArrayVerifyRequest,
+) (*control.ArrayVerifyReply, error) {
 	reply := &control.ArrayVerifyReply{}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(dn.ctx, cancel)()
+
 	for _, arr := range dn.listRAIDArrays() {
-		r, err := arr.Verify(ctx)
+		result, err := arr.Verify(ctx)
 		if err != nil {
 			return nil, dfs.Errorf(dfs.Other, "array %s: %v", arr.Status().ID, err)
 		}
-		v := control.ArrayVerified{ID: arr.Status().ID, Files: r.Files, Stripes: r.Stripes, Bytes: r.Bytes, Repaired: r.Repaired}
-		for _, d := range r.Corrupt {
-			v.CorruptStripes = append(v.CorruptStripes, fmt.Sprintf("%s, stripe %d at offset %d: %v", d.File, d.Stripe, d.Offset, d.Err))
+
+		verified := control.ArrayVerified{
+			ID:       arr.Status().ID,
+			Files:    result.Files,
+			Stripes:  result.Stripes,
+			Bytes:    result.Bytes,
+			Repaired: result.Repaired,
 		}
-		dn.verifyReplicasOfStripes(r.Corrupt)
-		reply.Arrays = append(reply.Arrays, v)
+		for _, corrupt := range result.Corrupt {
+			description := fmt.Sprintf("%s, stripe %d at offset %d: %v",
+				corrupt.File, corrupt.Stripe, corrupt.Offset, corrupt.Err)
+			verified.CorruptStripes = append(verified.CorruptStripes, description)
+		}
+		dn.verifyReplicasOfStripes(result.Corrupt)
+		reply.Arrays = append(reply.Arrays, verified)
 	}
 	return reply, nil
 }
@@ -219,14 +250,15 @@ func (dn *DataNode) verifyReplicasOfStripes(stripes []array.CorruptStripe) {
 	default:
 		return
 	}
+
 	var blocks []dfs.Block
-	for _, s := range stripes {
+	for _, stripe := range stripes {
 		var id dfs.BlockID
-		if _, err := fmt.Sscanf(path.Base(s.File), "blk_%d", &id); err != nil {
+		if _, err := fmt.Sscanf(path.Base(stripe.File), "blk_%d", &id); err != nil {
 			continue // it is not a replica's file
 		}
-		if r, err := dn.state.store.Lookup(id); err == nil {
-			blocks = append(blocks, r.Block)
+		if replica, err := dn.state.store.Lookup(id); err == nil {
+			blocks = append(blocks, replica.Block)
 		}
 	}
 	dn.verifyReplicas(blocks)

@@ -59,43 +59,52 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 	if len(want)+len(dn.cfg.Arrays) == 0 {
 		return errors.New("no volume would be left")
 	}
+
 	dn.state.volumeChangeMu.Lock()
 	defer dn.state.volumeChangeMu.Unlock()
 	dn.incarnation.Store(0) // until reportVolumeChange, replicas may vanish at any moment
-	had := dn.nonRAIDVolumes()
-	same := func(a blockstore.VolumeConfig) func(blockstore.VolumeConfig) bool {
+	before := dn.nonRAIDVolumes()
+	hasSameDir := func(a blockstore.VolumeConfig) func(blockstore.VolumeConfig) bool {
 		return func(b blockstore.VolumeConfig) bool { return path.Clean(a.Dir) == path.Clean(b.Dir) }
 	}
-	now, errs := slices.Clone(had), []error(nil)
-	for _, v := range want {
-		i := slices.IndexFunc(now, same(v))
-		if i >= 0 && cmp.Or(now[i].Type, dfs.StorageDisk) != cmp.Or(v.Type, dfs.StorageDisk) {
-			errs = append(errs, fmt.Errorf("%s: its storage type can't change while it is in service", v.Dir))
+
+	// Add the new volumes, and retry the failed ones.
+	current := slices.Clone(before)
+	var errs []error
+	for _, volume := range want {
+		i := slices.IndexFunc(current, hasSameDir(volume))
+		if i >= 0 && cmp.Or(current[i].Type, dfs.StorageDisk) != cmp.Or(volume.Type, dfs.StorageDisk) {
+			errs = append(errs,
+				fmt.Errorf("%s: its storage type can't change while it is in service", volume.Dir))
 			continue
 		}
-		if i >= 0 && dn.state.store.IsVolumeHealthy(now[i].Label()) {
+		if i >= 0 && dn.state.store.IsVolumeHealthy(current[i].Label()) {
 			continue
 		}
-		v.StallTimeout = dn.cfg.Timeouts.Disk
-		if err := dn.addVolume(v); err != nil {
-			errs = append(errs, fmt.Errorf("FAILED TO ADD: %s: %w", v.Dir, err))
+
+		volume.StallTimeout = dn.cfg.Timeouts.Disk
+		if err := dn.addVolume(volume); err != nil {
+			errs = append(errs, fmt.Errorf("FAILED TO ADD: %s: %w", volume.Dir, err))
 		} else if i < 0 {
-			now = append(now, v)
+			current = append(current, volume)
 		}
 	}
-	for i := len(now) - 1; i >= 0 && len(errs) == 0; i-- {
-		if slices.ContainsFunc(want, same(now[i])) {
+
+	// Remove the unwanted volumes, but stop at the first error of either step.
+	for i := len(current) - 1; i >= 0 && len(errs) == 0; i-- {
+		if slices.ContainsFunc(want, hasSameDir(current[i])) {
 			continue
 		}
-		if err := dn.state.store.RemoveVolume(now[i].Label()); err != nil {
-			errs = append(errs, fmt.Errorf("FAILED TO REMOVE: %s: %w", now[i].Dir, err))
+		if err := dn.state.store.RemoveVolume(current[i].Label()); err != nil {
+			errs = append(errs, fmt.Errorf("FAILED TO REMOVE: %s: %w", current[i].Dir, err))
 			continue
 		}
-		dn.cfg.Log.Info("volume removed", "dir", now[i].Dir)
-		now = slices.Delete(now, i, i+1)
+		dn.cfg.Log.Info("volume removed", "dir", current[i].Dir)
+		current = slices.Delete(current, i, i+1)
 	}
+
 	dn.state.mu.Lock()
-	dn.state.volumes = now
+	dn.state.volumes = current
 	dn.state.mu.Unlock()
 	dn.reportVolumeChange()
 	return errors.Join(errs...)
@@ -118,6 +127,7 @@ func (dn *DataNode) FailedVolumeDirs() (dirs []string) {
 	default:
 		return nil
 	}
+
 	for _, v := range dn.nonRAIDVolumes() {
 		if !dn.state.store.IsVolumeHealthy(v.Label()) {
 			dirs = append(dirs, path.Clean(v.Dir))
@@ -128,25 +138,26 @@ func (dn *DataNode) FailedVolumeDirs() (dirs []string) {
 
 // addVolume adds a volume and saves the newest NameNode epoch on it, so that older NameNodes stay
 // fenced even if all other volumes fail.
-func (dn *DataNode) addVolume(v blockstore.VolumeConfig) error {
+func (dn *DataNode) addVolume(volume blockstore.VolumeConfig) error {
 	for _, arr := range dn.listRAIDArrays() {
-		for _, m := range arr.Status().Members {
-			if path.Clean(m.Dir) == path.Clean(v.Dir) {
+		for _, member := range arr.Status().Members {
+			if path.Clean(member.Dir) == path.Clean(volume.Dir) {
 				return errors.New("it is a disk of an array")
 			}
 		}
 	}
-	if err := dn.state.store.AddVolume(v); err != nil {
+
+	if err := dn.state.store.AddVolume(volume); err != nil {
 		return err
 	}
 	dn.upgrade.recheckTrash()
 
-	f := &dn.state.fence
-	f.saveSlot <- struct{}{}
-	defer func() { <-f.saveSlot }()
-	if err := dn.state.store.SetWatermark(f.latestEpochAndTxID()); err != nil {
+	fencing := &dn.state.fence
+	fencing.saveSlot <- struct{}{}
+	defer func() { <-fencing.saveSlot }()
+	if err := dn.state.store.SetWatermark(fencing.latestEpochAndTxID()); err != nil {
 		return err
 	}
-	dn.cfg.Log.Info("volume added", "dir", v.Label())
+	dn.cfg.Log.Info("volume added", "dir", volume.Label())
 	return nil
 }

@@ -28,6 +28,7 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 		return nil, err
 	}
 	cfg = cfg.WithDefaults()
+
 	shmSlots, err := newSlotRegistry(cfg.ShortCircuit)
 	if err != nil {
 		return nil, err
@@ -35,20 +36,27 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 	if err := prepareVolumeDirs(&cfg); err != nil {
 		return nil, fmt.Errorf("datanode: %w", err)
 	}
-	dn := &DataNode{
-		cfg: cfg, started: time.Now(), ready: make(chan struct{}), shmSlots: shmSlots,
-		repairSlots:      make(chan struct{}, maxRunningRepairs),
-		transferThrottle: throttle.New(cfg.Limits.TransferBandwidth), moves: newBalanceThrottler(cfg.Limits),
-		state: &sharedState{
-			opened: make(chan struct{}), recovering: map[dfs.BlockID]dfs.GenStamp{}, verifying: map[dfs.BlockID]bool{}, failedVolumes: map[string]bool{},
-			scrubbing: map[string]bool{},
-			rechecks:  map[dfs.BlockID]int{},
-			verifiers: make(chan struct{}, maxVerifiers),
-			suspects:  make(chan struct{}, maxSuspects),
 
-			stallEnded: make(chan struct{}, 1),
-			scanNow:    make(chan struct{}, 1),
-			fence:      fence{saveSlot: make(chan struct{}, 1)},
+	dn := &DataNode{
+		cfg:              cfg,
+		started:          time.Now(),
+		ready:            make(chan struct{}),
+		shmSlots:         shmSlots,
+		repairSlots:      make(chan struct{}, maxRunningRepairs),
+		transferThrottle: throttle.New(cfg.Limits.TransferBandwidth),
+		moves:            newBalanceThrottler(cfg.Limits),
+		state: &sharedState{
+			opened:        make(chan struct{}),
+			recovering:    map[dfs.BlockID]dfs.GenStamp{},
+			verifying:     map[dfs.BlockID]bool{},
+			failedVolumes: map[string]bool{},
+			scrubbing:     map[string]bool{},
+			rechecks:      map[dfs.BlockID]int{},
+			verifiers:     make(chan struct{}, maxVerifiers),
+			suspects:      make(chan struct{}, maxSuspects),
+			stallEnded:    make(chan struct{}, 1),
+			scanNow:       make(chan struct{}, 1),
+			fence:         fence{saveSlot: make(chan struct{}, 1)},
 		},
 	}
 	dn.upgrade.restarting = make(chan struct{})
@@ -58,7 +66,9 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 	dn.reportPartSize.Store(int64(cfg.Limits.ReportReplicas))
 	dn.reportInterval.Store(int64(cfg.Timeouts.Report))
 	dn.mirrorPool.Drop = dn.closeMirrorConn
-	// Callers wait on a channel, because virtual time stands still while one waits for a sync.Once.
+
+	// Callers of Close wait on a channel, because virtual time stands still while a goroutine waits
+	// for a sync.Once.
 	closed := make(chan struct{})
 	var isClosing atomic.Bool
 	dn.closeOnce = func() {
@@ -68,13 +78,22 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 		}
 		<-closed
 	}
+
 	dn.ctx, dn.cancel = context.WithCancelCause(ctx)
-	dn.parity = reconstruct.New(dn.ctx, reconstructAdapter{dn}, reconstruct.Config{Bandwidth: cfg.Limits.GroupBandwidth, MaxReaders: cfg.Limits.DegradedStreams,
-		ReadTimeout: cfg.Timeouts.Read, DialTimeout: cfg.Timeouts.Dial, Workers: cfg.Limits.Rebuilds, Striped: cfg.Striped, Log: cfg.Log})
+	dn.parity = reconstruct.New(dn.ctx, reconstructAdapter{dn}, reconstruct.Config{
+		Bandwidth:   cfg.Limits.GroupBandwidth,
+		MaxReaders:  cfg.Limits.DegradedStreams,
+		ReadTimeout: cfg.Timeouts.Read,
+		DialTimeout: cfg.Timeouts.Dial,
+		Workers:     cfg.Limits.Rebuilds,
+		Striped:     cfg.Striped,
+		Log:         cfg.Log,
+	})
 	dn.renewIncarnation()
 	for _, addr := range cfg.NameNodes {
 		dn.sessions = append(dn.sessions, newSession(dn, addr))
 	}
+
 	dn.tasks.spawn(func() {
 		if err := dn.handshakeAndOpenStore(); err != nil {
 			dn.cancel(err)
@@ -97,46 +116,59 @@ func (dn *DataNode) handshakeAndOpenStore() error {
 			cancel()
 			if err != nil {
 				wait = min(wait, max(s.nn.TimeUntilRedial(), 10*time.Millisecond))
-				if k := dfs.ErrorKind(err); k == dfs.IncorrectVersion || k == dfs.DisallowedDataNode {
+				if isFatalRegistrationError(err) {
 					return fmt.Errorf("datanode: NameNode %s refuses this DataNode: %w", s.addr, err)
 				}
 				s.logNameNodeOutageOnce("NameNode can't be reached", err)
 				continue
 			}
+
 			if reply.MaxLevel < feature.Base {
 				return feature.TooOldError("datanode: the software of NameNode " + s.addr)
 			}
-			if err := reply.Data.CheckMatchesDataNode(dn.portSecurity.settingsToReportToNameNode()); err != nil {
+			security := dn.portSecurity.settingsToReportToNameNode()
+			if err := reply.Data.CheckMatchesDataNode(security); err != nil {
 				return fmt.Errorf("datanode: NameNode %s: %w", s.addr, err)
 			}
 			return dn.openStore(reply.Cluster)
 		}
+
 		if backoff.Sleep(dn.ctx, wait) != nil {
 			return context.Cause(dn.ctx)
 		}
 	}
 }
 
+// openStore opens the arrays and the block store for the given cluster, and closes the Opened
+// channel.
 func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 	arrays, err := dn.openRAIDArrays()
 	if err != nil {
 		return err
 	}
+
 	volumes := slices.Clone(dn.cfg.Volumes)
 	for i := range volumes {
 		volumes[i].StallTimeout = dn.cfg.Timeouts.Disk
 	}
+
 	store, err := blockstore.Open(blockstore.Config{
-		FS: dn.cfg.FS, Volumes: append(volumes, arrays...), Cluster: cluster, Reserved: dn.cfg.Reserved,
+		FS:                     dn.cfg.FS,
+		Volumes:                append(volumes, arrays...),
+		Cluster:                cluster,
+		Reserved:               dn.cfg.Reserved,
 		Reserve:                dn.cfg.Reserve,
 		FailedVolumesTolerated: dn.cfg.FailedVolumesTolerated,
 		LocalReaders:           dn.localReaders(),
-		OnCorrupt:              dn.onCorruptReplica, OnTruncated: dn.onReplicaTruncated, OnVolumeFailed: dn.onVolumeFailed,
-		OnStallEnded: func() { signalWithoutBlocking(dn.state.stallEnded) },
-		OnWALError:   func(err error) { dn.cfg.Log.Error("write-ahead log error", "err", err) },
+		OnCorrupt:              dn.onCorruptReplica,
+		OnTruncated:            dn.onReplicaTruncated,
+		OnVolumeFailed:         dn.onVolumeFailed,
+		OnStallEnded:           func() { signalWithoutBlocking(dn.state.stallEnded) },
+		OnWALError:             func(err error) { dn.cfg.Log.Error("write-ahead log error", "err", err) },
 		OnVersionRecreated: func(volume, file string) {
-			dn.cfg.Log.Warn("recreated a missing VERSION file; the volume keeps its blocks. If a file that was "+
-				"open now waits for this DataNode, run fs debug forceRecoverLease -path FILE", "dir", volume, "file", file)
+			dn.cfg.Log.Warn("recreated a missing VERSION file; the volume keeps its blocks. "+
+				"If a file that was open now waits for this DataNode, "+
+				"run fs debug forceRecoverLease -path FILE", "dir", volume, "file", file)
 		},
 	})
 	if err != nil {
@@ -148,6 +180,7 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 	if err := dn.importVolumes(store); err != nil {
 		return errors.Join(err, store.Close(), dn.closeRAIDArrays())
 	}
+
 	dn.state.store, dn.state.cluster = store, cluster
 	for _, v := range store.Volumes() {
 		if v.Err != nil {
@@ -157,6 +190,7 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 	dn.warnOfUnusedPools()
 	dn.loadFencingState()
 	dn.parity.SetStore(store, cluster.PoolID)
+
 	dn.state.mu.Lock()
 	dn.state.self = dn.cfg.Address
 	dn.state.self.UUID = store.UUID()
@@ -173,11 +207,13 @@ func (dn *DataNode) startBackgroundTasks() {
 		dn.tasks.spawn(s.heartbeatLoop)
 		dn.tasks.spawn(s.reportLoop)
 	}
+
 	dn.tasks.spawn(dn.retryFailedReplicaDeletions)
 	dn.tasks.spawn(dn.scanDirectories)
 	dn.tasks.spawn(dn.sweepQuarantinePeriodically)
 	dn.tasks.spawn(dn.recheckUnusableReplicas)
 	dn.tasks.spawn(dn.restoreStalledVolumes)
+
 	// Recheck replicas marked corrupt: the error may have been transient or since been repaired.
 	dn.tasks.spawn(func() { dn.verifyReplicas(dn.state.store.CorruptReplicas()) })
 	dn.startVolumeScanners(dn.Volumes())
@@ -195,6 +231,7 @@ func prepareVolumeDirs(cfg *Config) error {
 		if err != nil {
 			return err
 		}
+
 		root, err := disk.OpenRoot(dir)
 		if err != nil {
 			return err
@@ -204,6 +241,7 @@ func prepareVolumeDirs(cfg *Config) error {
 		}
 		return root.Close()
 	}
+
 	var errs []error
 	for _, v := range cfg.Volumes {
 		if err := prepare(v.FS, v.Dir); err != nil {
@@ -215,7 +253,9 @@ func prepareVolumeDirs(cfg *Config) error {
 			_ = prepare(m.FS, m.Dir) // ignore the error: a RAID-5 array tolerates one lost disk
 		}
 	}
-	return blockstore.CheckFailedVolumes(errs, len(cfg.Volumes)+len(cfg.Arrays), cfg.FailedVolumesTolerated)
+
+	total := len(cfg.Volumes) + len(cfg.Arrays)
+	return blockstore.CheckFailedVolumes(errs, total, cfg.FailedVolumesTolerated)
 }
 
 // shutDown stops all goroutines and then closes the store. In the other order, a write to the
@@ -225,10 +265,12 @@ func (dn *DataNode) shutDown() {
 	dn.ReportShutdown()
 	dn.tasks.closeAllConns()
 	dn.mirrorPool.Close()
+
 	for _, s := range dn.sessions {
 		_ = s.nn.Close() // pending RPCs fail when the connection closes
 	}
 	dn.tasks.wg.Wait()
+
 	if dn.state.store != nil {
 		dn.saveFencingState()
 		if err := dn.state.store.Close(); err != nil {
@@ -257,7 +299,8 @@ func (dn *DataNode) ReportShutdown() {
 	for _, s := range dn.sessions {
 		if s.isRegistered() {
 			req := &control.ShutdownReport{UUID: dn.ID().UUID, Process: dn.state.fence.processID}
-			calls.Go(func() { _ = s.nn.ReportShutdown(ctx, req) }) // it then looks like a crash
+			// If the report is lost, the shutdown looks like a crash.
+			calls.Go(func() { _ = s.nn.ReportShutdown(ctx, req) })
 		}
 	}
 	calls.Wait()

@@ -54,6 +54,7 @@ func (t *taskTracker) addConn(nc net.Conn, slot *netlimit.Slot) bool {
 		slot.Release()
 		return false
 	}
+
 	if t.conns == nil {
 		t.conns = map[net.Conn]*trackedConn{}
 	}
@@ -74,8 +75,8 @@ func (t *taskTracker) replaceConn(nc, secured net.Conn) {
 func (t *taskTracker) connectionLimitSlot(nc net.Conn) *netlimit.Slot {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s := t.conns[nc]; s != nil {
-		return s.slot
+	if tracked := t.conns[nc]; tracked != nil {
+		return tracked.slot
 	}
 	return nil
 }
@@ -88,6 +89,7 @@ func (t *taskTracker) closeConn(nc net.Conn) {
 	}
 	_ = nc.Close() // the connection may already be closed
 	slot.Release()
+
 	t.mu.Lock()
 	delete(t.conns, nc)
 	t.mu.Unlock()
@@ -98,8 +100,8 @@ func (t *taskTracker) closeConn(nc net.Conn) {
 func (t *taskTracker) setClientWriting(nc net.Conn, isWriting bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s := t.conns[nc]; s != nil {
-		s.isClientWrite = isWriting
+	if tracked := t.conns[nc]; tracked != nil {
+		tracked.isClientWrite = isWriting
 	}
 }
 
@@ -107,8 +109,8 @@ func (t *taskTracker) setClientWriting(nc net.Conn, isWriting bool) {
 func (t *taskTracker) setBlock(nc net.Conn, id dfs.BlockID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s := t.conns[nc]; s != nil {
-		s.block = id
+	if tracked := t.conns[nc]; tracked != nil {
+		tracked.block = id
 	}
 }
 
@@ -117,8 +119,8 @@ func (t *taskTracker) listBlocksOfConns() map[net.Conn]dfs.BlockID {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	blocks := make(map[net.Conn]dfs.BlockID, len(t.conns))
-	for c, s := range t.conns {
-		blocks[c] = s.block
+	for nc, tracked := range t.conns {
+		blocks[nc] = tracked.block
 	}
 	return blocks
 }
@@ -127,9 +129,9 @@ func (t *taskTracker) listBlocksOfConns() map[net.Conn]dfs.BlockID {
 func (t *taskTracker) closeConnsOfBlocks(match func(dfs.BlockID) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for c, s := range t.conns {
-		if match(s.block) {
-			_ = c.Close() // closing makes the peer try another DataNode
+	for nc, tracked := range t.conns {
+		if match(tracked.block) {
+			_ = nc.Close() // closing makes the peer try another DataNode
 		}
 	}
 }
@@ -138,8 +140,8 @@ func (t *taskTracker) closeConnsOfBlocks(match func(dfs.BlockID) bool) {
 func (t *taskTracker) hasWriters() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, s := range t.conns {
-		if s.isClientWrite {
+	for _, tracked := range t.conns {
+		if tracked.isClientWrite {
 			return true
 		}
 	}
@@ -150,9 +152,9 @@ func (t *taskTracker) hasWriters() bool {
 func (t *taskTracker) evictWriters() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for c, s := range t.conns {
-		if s.isClientWrite {
-			_ = c.Close() // closing makes blocked I/O return an error
+	for nc, tracked := range t.conns {
+		if tracked.isClientWrite {
+			_ = nc.Close() // closing makes blocked I/O return an error
 		}
 	}
 }
@@ -162,7 +164,7 @@ func (t *taskTracker) closeAllConns() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.closed = true
-	for c := range t.conns {
-		_ = c.Close() // closing makes blocked I/O return an error
+	for nc := range t.conns {
+		_ = nc.Close() // closing makes blocked I/O return an error
 	}
 }

@@ -65,30 +65,32 @@ func (dn *DataNode) startVolumeScanners(volumes []blockstore.VolumeState) {
 	if limits.ScrubBandwidth <= 0 {
 		return
 	}
+
 	dn.state.mu.Lock()
 	defer dn.state.mu.Unlock()
-	for _, v := range volumes {
-		if v.Err != nil || dn.state.scrubbing[v.Storage] {
+	for _, volume := range volumes {
+		if volume.Err != nil || dn.state.scrubbing[volume.Storage] {
 			continue
 		}
-		volume := dn.state.store.Scrubber(v.Storage)
-		if volume == nil {
+		scrubber := dn.state.store.Scrubber(volume.Storage)
+		if scrubber == nil {
 			continue
 		}
-		s := &volumeScanner{
+
+		scanner := &volumeScanner{
 			dn:           dn,
-			volume:       volume,
-			log:          dn.cfg.Log.With("dir", v.Dir),
-			dir:          v.Dir,
+			volume:       scrubber,
+			log:          dn.cfg.Log.With("dir", volume.Dir),
+			dir:          volume.Dir,
 			period:       limits.ScrubPeriod,
 			savedAt:      time.Now(),
 			saveInterval: firstCursorSave,
 		}
-		dn.state.scrubbing[v.Storage] = dn.tasks.trySpawn(func() {
-			s.run()
+		dn.state.scrubbing[volume.Storage] = dn.tasks.trySpawn(func() {
+			scanner.run()
 			dn.state.mu.Lock()
 			defer dn.state.mu.Unlock()
-			delete(dn.state.scrubbing, v.Storage)
+			delete(dn.state.scrubbing, volume.Storage)
 		})
 	}
 }
@@ -101,10 +103,12 @@ func (s *volumeScanner) run() {
 	}
 	s.cursor = cursor
 	s.saved = cursor
+
 	for s.isRunning() {
 		s.continueScanPass()
 		s.setOverdue(false)
 		s.saveCursor()
+
 		// Sleep in short steps, so that the scanner exits soon if its volume is removed.
 		for s.isRunning() && s.timeUntilNextPass() > 0 {
 			_ = backoff.Sleep(s.dn.ctx, min(s.timeUntilNextPass(), time.Minute))
@@ -121,22 +125,26 @@ func (s *volumeScanner) throttle(ctx context.Context, bytes int) error {
 	if s.volume.TakeClientActivity() {
 		s.clientSeenAt = now
 	}
-	c := scrubConditions{
+
+	elapsed := now.Sub(s.cursor.Started)
+	conditions := scrubConditions{
 		passBytes:  s.volume.EstimatePassBytes(),
 		disks:      s.volume.CountDisks(),
 		hasClients: now.Sub(s.clientSeenAt) < clientIdleTime,
-		isBehind:   now.Sub(s.cursor.Started).Seconds() > s.progress*scrubScheduleShare*s.period.Seconds(),
+		isBehind:   elapsed.Seconds() > s.progress*scrubScheduleShare*s.period.Seconds(),
 	}
-	// Downtime makes no scrub overdue: it catches up by itself, and an operator could do nothing.
-	s.setOverdue(s.cursor.RunningTime > s.period || c.isRateTooLow(limits))
 
-	cost := time.Duration(float64(bytes) / c.computeRate(limits) * float64(time.Second))
+	// Downtime makes no scrub overdue: it catches up by itself, and an operator could do nothing.
+	s.setOverdue(s.cursor.RunningTime > s.period || conditions.isRateTooLow(limits))
+
+	cost := time.Duration(float64(bytes) / conditions.computeRate(limits) * float64(time.Second))
 	wait := max(s.nextRead.Sub(now), -scrubBurst) + cost
 	s.nextRead = now.Add(wait)
-	pause := max(wait, c.computeRest(now.Sub(s.resumedAt)))
+	pause := max(wait, conditions.computeRest(now.Sub(s.resumedAt)))
 	if pause > 0 {
 		_ = backoff.Sleep(ctx, pause) // its error is that of ctx
 	}
+
 	s.cursor.RunningTime += min(time.Since(s.resumedAt), pause+maxScrubReadTime)
 	s.resumedAt = time.Now()
 	return cmp.Or(ctx.Err(), s.volume.Err())
@@ -159,8 +167,8 @@ func (s *volumeScanner) isNextPassDue() bool {
 // continueScanPass verifies the volume's replicas from the current scan position on, or from the
 // start if a new scan is due.
 func (s *volumeScanner) continueScanPass() {
-	begin := s.isNextPassDue()
-	if begin {
+	isNewPass := s.isNextPassDue()
+	if isNewPass {
 		// The period follows the wall clock, which also runs while the machine is suspended.
 		s.cursor = blockstore.ScrubCursor{Started: time.Now().Round(0)}
 		if err := s.volume.VerifyMetadata(); err != nil {
@@ -169,10 +177,12 @@ func (s *volumeScanner) continueScanPass() {
 	} else if time.Since(s.cursor.Started) > s.period {
 		s.log.Info("the scrub is behind; resuming its pass", "started", s.cursor.Started)
 	}
+
 	ids := s.volume.ReplicasCreatedAfter(0)
-	if begin && len(ids) > 0 {
+	if isNewPass && len(ids) > 0 {
 		s.cursor.End = ids[len(ids)-1].SequenceNumber()
 	}
+
 	var total blockstore.ScrubStats
 	done, inPass := countReplicasUpTo(ids, s.cursor.Done), countReplicasUpTo(ids, s.cursor.End)
 	s.resumedAt = time.Now()
@@ -180,6 +190,7 @@ func (s *volumeScanner) continueScanPass() {
 		if s.isNextPassDue() {
 			break
 		}
+
 		s.progress = 1
 		if done+i < inPass {
 			s.progress = float64(done+i) / float64(inPass)
@@ -189,6 +200,7 @@ func (s *volumeScanner) continueScanPass() {
 		if err != nil || s.volume.Err() != nil {
 			return
 		}
+
 		s.dn.counters.BlocksScrubbed.Add(stats.Replicas)
 		total.Add(stats)
 		s.cursor.Done = id.SequenceNumber()
@@ -197,7 +209,9 @@ func (s *volumeScanner) continueScanPass() {
 			s.saveInterval = min(2*s.saveInterval, maxCursorSave)
 		}
 	}
-	s.cursor.Done = max(s.cursor.Done, s.cursor.End) // finish the pass even if its last replicas were deleted
+
+	// Finish the pass even if its last replicas were deleted.
+	s.cursor.Done = max(s.cursor.Done, s.cursor.End)
 	if total.Replicas > 0 {
 		s.log.Info("scrub finished", "replicas", total.Replicas, "bytes", total.Bytes, "bad", total.Corrupt)
 	}
@@ -216,10 +230,12 @@ func (s *volumeScanner) setOverdue(isOverdue bool) {
 			"unset dfs.block.scanner.volume.bytes.per.second, or raise dfs.datanode.scan.period.hours",
 			"period", s.period, "started", s.cursor.Started, "bytes", s.volume.EstimatePassBytes())
 	}
+
 	if isOverdue == s.isOverdue {
 		return
 	}
 	s.isOverdue = isOverdue
+
 	state := s.dn.state
 	state.mu.Lock()
 	defer state.mu.Unlock()

@@ -59,7 +59,8 @@ func (dn *DataNode) clusterMismatchAdvice() string {
 	var dirs []string
 	blocks := 0
 	for _, v := range dn.Volumes() {
-		dirs, blocks = append(dirs, v.Dir), blocks+v.Replicas
+		dirs = append(dirs, v.Dir)
+		blocks += v.Replicas
 	}
 	return blockstore.ClusterMismatchHint(dirs, blocks)
 }
@@ -80,24 +81,27 @@ func storageReports(volumes []blockstore.VolumeState) (out []dfs.StorageReport) 
 // volume's replicas. When no volume is left, and none can return, it stops the DataNode.
 func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []string) {
 	recovered := false
-	var unusable []string // since the last call
+	var newlyFailed []string // directories that have failed since the last call
 	volumes = dn.state.store.Volumes()
+
 	dn.state.mu.Lock()
-	for _, v := range volumes {
+	for _, volume := range volumes {
 		switch {
-		case v.Err == nil:
-			recovered = recovered || dn.state.failedVolumes[v.Dir]
-			delete(dn.state.failedVolumes, v.Dir)
-		case !dn.state.failedVolumes[v.Dir]:
-			dn.state.failedVolumes[v.Dir] = true
-			dn.cfg.Log.Error("volume can't be used", "dir", v.Dir, "err", v.Err)
-			failed, unusable = append(failed, v.Dir), append(unusable, v.Dir)
+		case volume.Err == nil:
+			recovered = recovered || dn.state.failedVolumes[volume.Dir]
+			delete(dn.state.failedVolumes, volume.Dir)
+		case !dn.state.failedVolumes[volume.Dir]:
+			dn.state.failedVolumes[volume.Dir] = true
+			dn.cfg.Log.Error("volume can't be used", "dir", volume.Dir, "err", volume.Err)
+			failed = append(failed, volume.Dir)
+			newlyFailed = append(newlyFailed, volume.Dir)
 		default:
-			failed = append(failed, v.Dir)
+			failed = append(failed, volume.Dir)
 		}
 	}
 	dn.state.mu.Unlock()
-	for _, dir := range unusable {
+
+	for _, dir := range newlyFailed {
 		dn.tasks.trySpawn(func() { dn.state.store.CheckVolume(dir) })
 	}
 	dn.startVolumeScanners(volumes)
@@ -106,9 +110,12 @@ func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []s
 			s.requestFullReport()
 		}
 	}
-	mayReturn := slices.ContainsFunc(volumes, func(v blockstore.VolumeState) bool { return v.Stalled })
+
+	isStalled := func(volume blockstore.VolumeState) bool { return volume.Stalled }
+	mayReturn := slices.ContainsFunc(volumes, isStalled)
 	if len(failed) == len(volumes) && !mayReturn {
-		dn.stopForFailedVolumes(fmt.Errorf("datanode: no volume is left: %s: %w", volumes[0].Dir, volumes[0].Err))
+		dn.stopForFailedVolumes(fmt.Errorf("datanode: no volume is left: %s: %w",
+			volumes[0].Dir, volumes[0].Err))
 	}
 	return volumes, failed
 }
@@ -116,40 +123,44 @@ func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []s
 // failedVolumeStreamGrace is how long the streams of a failed volume have to send their errors.
 const failedVolumeStreamGrace = 2 * time.Second
 
-// closeStreamsOfFailedVolumes ends the streams that are now using a failed volume. One whose peer is
-// idle would keep its files open, and the disk could not be unmounted.
+// closeStreamsOfFailedVolumes ends the streams that are now using a failed volume. One whose peer
+// is idle would keep its files open, and the disk could not be unmounted.
 func (dn *DataNode) closeStreamsOfFailedVolumes() {
 	conns := dn.tasks.listBlocksOfConns()
 	maps.DeleteFunc(conns, func(_ net.Conn, id dfs.BlockID) bool {
 		_, err := dn.state.store.Lookup(id)
-		return !errors.Is(err, blockstore.ErrReplicaUnknown) || errors.Is(err, blockstore.ErrVolumeNotLoaded)
+		return !errors.Is(err, blockstore.ErrReplicaUnknown) ||
+			errors.Is(err, blockstore.ErrVolumeNotLoaded)
 	})
+
 	dn.tasks.trySpawn(func() {
 		if backoff.Sleep(dn.ctx, failedVolumeStreamGrace) != nil {
 			return
 		}
-		for c, id := range dn.tasks.listBlocksOfConns() {
-			if was, ok := conns[c]; ok && was == id {
-				_ = c.Close() // closing makes the peer try another replica
+		for nc, id := range dn.tasks.listBlocksOfConns() {
+			if oldID, ok := conns[nc]; ok && oldID == id {
+				_ = nc.Close() // closing makes the peer try another replica
 			}
 		}
 	})
 }
 
-func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {
-	dn.cfg.Log.Error("volume failed", "dir", v.Dir, "err", v.Err)
+func (dn *DataNode) onVolumeFailed(volume blockstore.VolumeState) {
+	dn.cfg.Log.Error("volume failed", "dir", volume.Dir, "err", volume.Err)
 	dn.renewIncarnation()
 	dn.counters.VolumeFailures.Add(1)
 	dn.counters.VolumeFailedAt.Store(time.Now().UnixMilli())
 	for _, s := range dn.sessions {
 		signalWithoutBlocking(s.heartbeatNow)
 	}
+
 	select {
 	case <-dn.state.opened:
 	default:
 		return // still starting; openStore checks for failed volumes itself
 	}
-	if v.Stalled {
+
+	if volume.Stalled {
 		// The goroutines that serve these connections may be blocked, so they can't send an error.
 		// That includes a write that is blocked before it has a replica.
 		dn.tasks.closeConnsOfBlocks(func(id dfs.BlockID) bool {
@@ -172,11 +183,13 @@ func (dn *DataNode) restoreStalledVolumes() {
 			return
 		case <-dn.state.stallEnded:
 		}
+
 		dn.state.volumeChangeMu.Lock()
-		for _, v := range dn.state.store.ResponsiveStalledVolumes() {
-			dn.cfg.Log.Info("stalled volume responds again", "dir", v.Label())
-			if err := dn.addVolume(v); err != nil {
-				dn.cfg.Log.Error("cannot return a stalled volume to service", "dir", v.Label(), "err", err)
+		for _, volume := range dn.state.store.ResponsiveStalledVolumes() {
+			dn.cfg.Log.Info("stalled volume responds again", "dir", volume.Label())
+			if err := dn.addVolume(volume); err != nil {
+				dn.cfg.Log.Error("cannot return a stalled volume to service",
+					"dir", volume.Label(), "err", err)
 			}
 			dn.reportVolumeChange()
 		}
@@ -196,5 +209,6 @@ func (dn *DataNode) onCorruptReplica(b blockstore.CorruptReplica) {
 // onReplicaTruncated logs that an unfinished replica was truncated at startup. It is not reported
 // to the NameNodes, because block recovery compares all replicas.
 func (dn *DataNode) onReplicaTruncated(b blockstore.CorruptReplica) {
-	dn.cfg.Log.Warn("truncated an unfinalized replica to the bytes that match its checksums", "block", b.Block.String(), "storage", b.Storage, "err", b.Err)
+	dn.cfg.Log.Warn("truncated an unfinalized replica to the bytes that match its checksums",
+		"block", b.Block.String(), "storage", b.Storage, "err", b.Err)
 }
