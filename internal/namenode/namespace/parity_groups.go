@@ -141,29 +141,29 @@ func (p *parityGroups) hashGroup(g *parityGroup) inode.SetHash {
 
 // hashDataBlock returns a data block's contribution to the namespace digest. It includes the ID of
 // the parity group's next data block, so that the digest covers their order.
-func (p *parityGroups) hashDataBlock(m *groupDataBlock) inode.SetHash {
+func (p *parityGroups) hashDataBlock(member *groupDataBlock) inode.SetHash {
 	var next uint64
-	if m.next != 0 {
-		next = p.dataBlocks.At(m.next).ID()
+	if member.next != 0 {
+		next = p.dataBlocks.At(member.next).ID()
 	}
 	return inode.HashRecordForDigest(
-		mixBlockDigestIntoTag(inode.TagGroupDataBlock, &m.digest),
-		m.ID(),
-		p.groups.At(m.group).ID(),
-		m.GenStamp(),
-		m.PackedStateAndLength(),
-		uint64(m.crc)|uint64(m.bytesPerChecksum)<<32,
+		mixBlockDigestIntoTag(inode.TagGroupDataBlock, &member.digest),
+		member.ID(),
+		p.groups.At(member.group).ID(),
+		member.GenStamp(),
+		member.PackedStateAndLength(),
+		uint64(member.crc)|uint64(member.bytesPerChecksum)<<32,
 		next,
 	)
 }
 
 // forEachDataBlock calls fn for each data block of a parity group, in order. fn may free the
 // block's record.
-func (p *parityGroups) forEachDataBlock(g *parityGroup, fn func(slot uint32, m *groupDataBlock)) {
-	for i := g.first; i != 0; {
-		m := p.dataBlocks.At(i)
-		next := m.next
-		fn(i, m)
+func (p *parityGroups) forEachDataBlock(group *parityGroup, fn func(slot uint32, member *groupDataBlock)) {
+	for i := group.first; i != 0; {
+		member := p.dataBlocks.At(i)
+		next := member.next
+		fn(i, member)
 		i = next
 	}
 }
@@ -182,82 +182,94 @@ func (p *parityGroups) insertParityGroup(
 	isDeleted func(k int) bool,
 ) uint32 {
 	slot := p.groups.Alloc()
-	g := p.groups.MutableAt(slot)
-	g.Block = inode.NewBlock(*parity, protocol.BlockCompleted)
-	g.crc = crc
-	g.data = fullGroupSize
-	g.members = uint8(len(dataBlocks))
-	g.digest = digest
+	group := p.groups.MutableAt(slot)
+	group.Block = inode.NewBlock(*parity, protocol.BlockCompleted)
+	group.crc = crc
+	group.data = fullGroupSize
+	group.members = uint8(len(dataBlocks))
+	group.digest = digest
+
 	for k := len(dataBlocks) - 1; k >= 0; k-- {
 		from := &dataBlocks[k]
-		i := p.dataBlocks.Alloc()
-		m := p.dataBlocks.MutableAt(i)
+		memberSlot := p.dataBlocks.Alloc()
+		member := p.dataBlocks.MutableAt(memberSlot)
 		state := dataBlockState(from.Checksum)
 		if isDeleted(k) {
 			state |= dataBlockDeleted
-			g.deleted++
+			group.deleted++
 			p.deletedBlocks++
 		}
-		m.Block = inode.NewBlock(from.Block, state)
-		m.crc = from.CRC
-		m.bytesPerChecksum = uint32(from.BytesPer)
-		m.group = slot
-		m.next = g.first
-		m.digest = from.Digest
-		p.byBlock.Set(m.ID(), i)
-		g.first = i
-		p.sum.Add(p.hashDataBlock(m))
+
+		member.Block = inode.NewBlock(from.Block, state)
+		member.crc = from.CRC
+		member.bytesPerChecksum = uint32(from.BytesPer)
+		member.group = slot
+		member.next = group.first
+		member.digest = from.Digest
+
+		p.byBlock.Set(member.ID(), memberSlot)
+		group.first = memberSlot
+		p.sum.Add(p.hashDataBlock(member))
 	}
-	p.byBlock.Set(g.ID(), slot|parityRefBit)
+
+	p.byBlock.Set(group.ID(), slot|parityRefBit)
 	p.parityBytes += parity.Length
 	p.byLength[parityLengthClass(parity.Length)]++
-	p.sum.Add(p.hashGroup(g))
+	p.sum.Add(p.hashGroup(group))
 	return slot
 }
 
 // removeGroup removes a parity group and its data block records from the table.
 func (p *parityGroups) removeGroup(slot uint32) {
-	g := p.groups.At(slot)
-	p.sum.Sub(p.hashGroup(g))
-	for i := g.first; i != 0; i = p.dataBlocks.At(i).next {
+	group := p.groups.At(slot)
+
+	// Subtract the hashes before freeing any record, because each hash reads other records.
+	p.sum.Sub(p.hashGroup(group))
+	for i := group.first; i != 0; i = p.dataBlocks.At(i).next {
 		p.sum.Sub(p.hashDataBlock(p.dataBlocks.At(i)))
 	}
-	p.forEachDataBlock(g, func(i uint32, m *groupDataBlock) {
-		p.byBlock.Set(m.ID(), 0)
+
+	p.forEachDataBlock(group, func(i uint32, member *groupDataBlock) {
+		p.byBlock.Set(member.ID(), 0)
 		p.dataBlocks.FreeSlot(i)
 	})
-	p.byBlock.Set(g.ID(), 0)
-	p.deletedBlocks -= int64(g.deleted)
-	p.parityBytes -= g.Size()
-	p.byLength[parityLengthClass(g.Size())]--
+	p.byBlock.Set(group.ID(), 0)
+	p.deletedBlocks -= int64(group.deleted)
+	p.parityBytes -= group.Size()
+	p.byLength[parityLengthClass(group.Size())]--
 	p.groups.FreeSlot(slot)
 }
 
 // freeOrMarkBlockDeleted handles a block that was removed from its file. A block in no parity group
-// is added to r, so that its replicas are invalidated. A block in a group is only marked as
+// is added to result, so that its replicas are invalidated. A block in a group is only marked as
 // deleted, because reconstructing the group's other blocks still needs its data. Once all of a
 // group's data blocks are deleted, the group is removed and its blocks are freed.
 //
-// r.Groups names the group, so that the block manager encodes a new parity without the deleted
-// block, whose replica is then freed too.
-func (p *parityGroups) freeOrMarkBlockDeleted(b *inode.Block, r *op.DeleteResult) {
-	i := p.byBlock.Get(b.ID())
-	if i == 0 {
-		r.Blocks = append(r.Blocks, b.ToDFSBlock())
+// result.Groups names the group, so that the block manager encodes a new parity without the
+// deleted block, whose replica is then freed too.
+func (p *parityGroups) freeOrMarkBlockDeleted(block *inode.Block, result *op.DeleteResult) {
+	slot := p.byBlock.Get(block.ID())
+	if slot == 0 {
+		result.Blocks = append(result.Blocks, block.ToDFSBlock())
 		return
 	}
-	m := p.dataBlocks.MutableAt(i)
-	p.sum.Sub(p.hashDataBlock(m))
-	m.Block = inode.NewBlock(m.Block.ToDFSBlock(), m.State()|dataBlockDeleted)
-	p.sum.Add(p.hashDataBlock(m))
-	g := p.groups.MutableAt(m.group)
-	g.deleted++
+
+	member := p.dataBlocks.MutableAt(slot)
+	p.sum.Sub(p.hashDataBlock(member))
+	member.Block = inode.NewBlock(member.Block.ToDFSBlock(), member.State()|dataBlockDeleted)
+	p.sum.Add(p.hashDataBlock(member))
+
+	group := p.groups.MutableAt(member.group)
+	group.deleted++
 	p.deletedBlocks++
-	r.Groups = append(r.Groups, dfs.BlockID(g.ID()))
-	if g.deleted == g.members {
-		p.forEachDataBlock(g, func(_ uint32, m *groupDataBlock) { r.Blocks = append(r.Blocks, m.Block.ToDFSBlock()) })
-		r.Blocks = append(r.Blocks, g.Block.ToDFSBlock())
-		p.removeGroup(m.group)
+	result.Groups = append(result.Groups, dfs.BlockID(group.ID()))
+
+	if group.deleted == group.members {
+		p.forEachDataBlock(group, func(_ uint32, data *groupDataBlock) {
+			result.Blocks = append(result.Blocks, data.Block.ToDFSBlock())
+		})
+		result.Blocks = append(result.Blocks, group.Block.ToDFSBlock())
+		p.removeGroup(member.group)
 	}
 }
 
@@ -304,26 +316,33 @@ func validateParityGroupFields(o *op.ParityGroup) error {
 	invalid := func(format string, args ...any) error {
 		return dfs.Errorf(dfs.IllegalArgument, "parity group of "+o.Parity.String()+": "+format, args...)
 	}
+
 	if o.Data < dfs.MinParityData || o.Data > dfs.MaxParityData {
 		return invalid("%d data blocks are not between %d and %d", o.Data, dfs.MinParityData, dfs.MaxParityData)
 	}
 	if len(o.Members) == 0 || len(o.Members) > int(o.Data) {
 		return invalid("%d data blocks, want 1 to %d", len(o.Members), o.Data)
 	}
+
 	longest := int64(0)
-	for k := range o.Members {
-		m := &o.Members[k]
-		b := &m.Block
+	for i := range o.Members {
+		member := &o.Members[i]
+		block := &member.Block
+		hasSameID := func(other protocol.ParityMember) bool { return other.Block.ID == block.ID }
 		switch {
-		case b.ID == 0 || b.ID > inode.MaxBlockID || b.GenStamp > inode.MaxGenStamp || b.Length < 0 || b.Length > inode.MaxBlockLength:
-			return invalid("data block %s has an invalid id, generation stamp or length %d", b, b.Length)
-		case m.Checksum > dfs.ChecksumCRC32C || m.BytesPer < 0 || m.BytesPer > maxBytesPerChecksum:
-			return invalid("data block %s has invalid checksums: type %d over %d bytes", b, m.Checksum, m.BytesPer)
-		case b.ID == o.Parity.ID || slices.ContainsFunc(o.Members[:k], func(e protocol.ParityMember) bool { return e.Block.ID == b.ID }):
-			return invalid("%s is listed twice", b)
+		case block.ID == 0 || block.ID > inode.MaxBlockID || block.GenStamp > inode.MaxGenStamp ||
+			block.Length < 0 || block.Length > inode.MaxBlockLength:
+			return invalid("data block %s has an invalid id, generation stamp or length %d", block, block.Length)
+		case member.Checksum > dfs.ChecksumCRC32C ||
+			member.BytesPer < 0 || member.BytesPer > maxBytesPerChecksum:
+			return invalid("data block %s has invalid checksums: type %d over %d bytes",
+				block, member.Checksum, member.BytesPer)
+		case block.ID == o.Parity.ID || slices.ContainsFunc(o.Members[:i], hasSameID):
+			return invalid("%s is listed twice", block)
 		}
-		longest = max(longest, b.Length)
+		longest = max(longest, block.Length)
 	}
+
 	if o.Parity.Length != longest {
 		return invalid("%d bytes long, but its longest data block has %d", o.Parity.Length, longest)
 	}
@@ -338,39 +357,47 @@ func (p *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot 
 	conflict := func(b dfs.Block, what string) error {
 		return dfs.Errorf(dfs.Conflict, "parity group of %s: %s %s", o.Parity, b, what)
 	}
-	id := uint64(o.Parity.ID)
-	if id == 0 || id >= p.tree.Counters().NextBlock || uint64(o.Parity.GenStamp) >= p.tree.Counters().NextGenStamp || p.tree.BlockRefByInternalID(id) != 0 ||
-		p.byBlock.Get(id) != 0 {
+
+	parityID := uint64(o.Parity.ID)
+	counters := p.tree.Counters()
+	wasAllocated := parityID != 0 && parityID < counters.NextBlock &&
+		uint64(o.Parity.GenStamp) < counters.NextGenStamp
+	if !wasAllocated || p.tree.BlockRefByInternalID(parityID) != 0 || p.byBlock.Get(parityID) != 0 {
 		return conflict(o.Parity, "was not allocated for it, or is in use")
 	}
 	if max(p.groups.Len(), p.dataBlocks.Len()) >= parityRefBit-reservedGroupSlots {
 		return dfs.Errorf(dfs.Other, "there are too many parity groups")
 	}
+
 	live := 0
-	for k := range o.Members {
-		m := &o.Members[k]
-		if i := p.byBlock.Get(uint64(m.Block.ID)); i != 0 {
-			if i&parityRefBit != 0 || p.dataBlocks.At(i).group != replacedSlot {
-				return conflict(m.Block, "is in another parity group")
+	for i := range o.Members {
+		member := &o.Members[i]
+		if slot := p.byBlock.Get(uint64(member.Block.ID)); slot != 0 {
+			if slot&parityRefBit != 0 || p.dataBlocks.At(slot).group != replacedSlot {
+				return conflict(member.Block, "is in another parity group")
 			}
-			have := p.dataBlocks.At(i)
-			if have.Block.ToDFSBlock() != m.Block || have.crc != m.CRC || have.digest.Contradicts(m.Digest) {
-				return conflict(m.Block, "does not match the parity group's record")
+			grouped := p.dataBlocks.At(slot)
+			if grouped.Block.ToDFSBlock() != member.Block || grouped.crc != member.CRC ||
+				grouped.digest.Contradicts(member.Digest) {
+				return conflict(member.Block, "does not match the parity group's record")
 			}
-			if !have.isDeleted() {
+			if !grouped.isDeleted() {
 				live++
 			}
 			continue
 		}
-		ref := p.tree.BlockRefByInternalID(uint64(m.Block.ID))
+
+		// A block that is in no group yet is compared with its file's record.
+		ref := p.tree.BlockRefByInternalID(uint64(member.Block.ID))
 		if ref == 0 {
-			return conflict(m.Block, "belongs to no file")
+			return conflict(member.Block, "belongs to no file")
 		}
-		if b := p.tree.BlockAt(ref); b.State() != protocol.BlockCompleted || b.ToDFSBlock() != m.Block {
-			return conflict(m.Block, "is not complete, or does not match its file's record")
+		if b := p.tree.BlockAt(ref); b.State() != protocol.BlockCompleted || b.ToDFSBlock() != member.Block {
+			return conflict(member.Block, "is not complete, or does not match its file's record")
 		}
 		live++
 	}
+
 	if live == 0 {
 		return conflict(o.Parity, "would protect no block of a file")
 	}
@@ -385,23 +412,24 @@ func (p *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &protocol.GroupChange{}
+
+	change := &protocol.GroupChange{}
 	switch o.Action {
 	case op.GroupAllocate:
-		r.Parity = dfs.Block{ID: p.tree.NewContiguousBlockID(), GenStamp: p.tree.NewGenStamp()}
+		change.Parity = dfs.Block{ID: p.tree.NewContiguousBlockID(), GenStamp: p.tree.NewGenStamp()}
 	case op.GroupCommit:
-		p.commitGroup(o, slot, r)
+		p.commitGroup(o, slot, change)
 	case op.GroupDissolve:
-		r.Parity = p.groups.At(slot).Block.ToDFSBlock()
-		p.releaseBlocksOfRemovedGroup(slot, nil, r)
+		change.Parity = p.groups.At(slot).Block.ToDFSBlock()
+		p.releaseBlocksOfRemovedGroup(slot, nil, change)
 		p.removeGroup(slot)
 	}
-	return r, nil
+	return change, nil
 }
 
 // commitGroup adds a parity group, replacing the one in replacedSlot. It copies the data blocks'
 // deleted flags from the old group, because a file may have been deleted after the op was built.
-func (p *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, r *protocol.GroupChange) {
+func (p *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, change *protocol.GroupChange) {
 	var wasDeleted [dfs.MaxParityData]bool
 	if replacedSlot != 0 {
 		for k := range o.Members {
@@ -409,42 +437,58 @@ func (p *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, r *pr
 				wasDeleted[k] = p.dataBlocks.At(i).isDeleted()
 			}
 		}
-		p.releaseBlocksOfRemovedGroup(replacedSlot, o.Members, r)
+		p.releaseBlocksOfRemovedGroup(replacedSlot, o.Members, change)
 		p.removeGroup(replacedSlot)
 	}
-	slot := p.insertParityGroup(&o.Parity, o.CRC, o.Digest, o.Data, o.Members, func(k int) bool { return wasDeleted[k] })
-	r.Parity = o.Parity
-	p.copyParityGroupInto(&r.Group, slot)
+
+	isDeleted := func(k int) bool { return wasDeleted[k] }
+	slot := p.insertParityGroup(&o.Parity, o.CRC, o.Digest, o.Data, o.Members, isDeleted)
+	change.Parity = o.Parity
+	p.copyParityGroupInto(&change.Group, slot)
 }
 
-// releaseBlocksOfRemovedGroup records in r what happens to the blocks of a removed parity group.
-// The parity block and the blocks of deleted files are freed, and the other blocks become
+// releaseBlocksOfRemovedGroup records in change what happens to the blocks of a removed parity
+// group. The parity block and the blocks of deleted files are freed, and the other blocks become
 // ungrouped. It skips the blocks in carriedOver, which join the replacement group.
-func (p *parityGroups) releaseBlocksOfRemovedGroup(slot uint32, carriedOver []protocol.ParityMember, r *protocol.GroupChange) {
-	g := p.groups.At(slot)
-	p.forEachDataBlock(g, func(_ uint32, m *groupDataBlock) {
-		b := m.Block.ToDFSBlock()
+func (p *parityGroups) releaseBlocksOfRemovedGroup(
+	slot uint32,
+	carriedOver []protocol.ParityMember,
+	change *protocol.GroupChange,
+) {
+	group := p.groups.At(slot)
+	p.forEachDataBlock(group, func(_ uint32, member *groupDataBlock) {
+		block := member.Block.ToDFSBlock()
+		hasSameID := func(other protocol.ParityMember) bool { return other.Block.ID == block.ID }
 		switch {
-		case slices.ContainsFunc(carriedOver, func(e protocol.ParityMember) bool { return e.Block.ID == b.ID }):
-		case m.isDeleted():
-			r.Removed = append(r.Removed, b)
+		case slices.ContainsFunc(carriedOver, hasSameID):
+		case member.isDeleted():
+			change.Removed = append(change.Removed, block)
 		default:
-			r.Left = append(r.Left, b)
+			change.Left = append(change.Left, block)
 		}
 	})
-	r.Removed = append(r.Removed, g.Block.ToDFSBlock())
+	change.Removed = append(change.Removed, group.Block.ToDFSBlock())
 }
 
-// copyParityGroupInto copies the parity group in the given slot into g, reusing g's slice of data
-// blocks.
-func (p *parityGroups) copyParityGroupInto(g *protocol.ParityGroup, slot uint32) {
-	have := p.groups.At(slot)
-	members := g.Members[:0]
-	if cap(members) < int(have.members) {
-		members = make([]protocol.ParityMember, 0, have.members)
+// copyParityGroupInto copies the parity group in the given slot into dst, reusing dst's slice of
+// data blocks.
+func (p *parityGroups) copyParityGroupInto(dst *protocol.ParityGroup, slot uint32) {
+	group := p.groups.At(slot)
+	members := dst.Members[:0]
+	if cap(members) < int(group.members) {
+		members = make([]protocol.ParityMember, 0, group.members)
 	}
-	p.forEachDataBlock(have, func(_ uint32, m *groupDataBlock) { members = append(members, m.toParityMember()) })
-	*g = protocol.ParityGroup{Parity: have.Block.ToDFSBlock(), CRC: have.crc, Data: int(have.data), Members: members, Digest: have.digest}
+	p.forEachDataBlock(group, func(_ uint32, member *groupDataBlock) {
+		members = append(members, member.toParityMember())
+	})
+
+	*dst = protocol.ParityGroup{
+		Parity:  group.Block.ToDFSBlock(),
+		CRC:     group.crc,
+		Data:    int(group.data),
+		Members: members,
+		Digest:  group.digest,
+	}
 }
 
 // LookupParityGroup returns a copy of the parity group that has the given parity block.
@@ -486,21 +530,23 @@ func (s *State) ParityBlockID(block dfs.BlockID) dfs.BlockID {
 
 // parityOrDeletedBlockInfo describes a parity block or a deleted data block, which belong to no
 // file.
-func (p *parityGroups) parityOrDeletedBlockInfo(id dfs.BlockID) (b op.BlockInfo, ok bool) {
-	i := p.byBlock.Get(uint64(id))
-	if i == 0 {
-		return b, false
+func (p *parityGroups) parityOrDeletedBlockInfo(id dfs.BlockID) (info op.BlockInfo, ok bool) {
+	slot := p.byBlock.Get(uint64(id))
+	if slot == 0 {
+		return info, false
 	}
-	b = op.BlockInfo{State: protocol.BlockCompleted, Replication: 1, Kind: protocol.BlockOfParity, Group: id}
-	if i&parityRefBit != 0 {
-		b.Block = p.groups.At(i &^ parityRefBit).Block.ToDFSBlock()
-		return b, true
+
+	info = op.BlockInfo{State: protocol.BlockCompleted, Replication: 1, Kind: protocol.BlockOfParity, Group: id}
+	if slot&parityRefBit != 0 {
+		info.Block = p.groups.At(slot &^ parityRefBit).Block.ToDFSBlock()
+		return info, true
 	}
-	m := p.dataBlocks.At(i)
-	b.Block = m.Block.ToDFSBlock()
-	b.Kind = protocol.BlockOfDeletedFile
-	b.Group = dfs.BlockID(p.groups.At(m.group).ID())
-	return b, true
+
+	member := p.dataBlocks.At(slot)
+	info.Block = member.Block.ToDFSBlock()
+	info.Kind = protocol.BlockOfDeletedFile
+	info.Group = dfs.BlockID(p.groups.At(member.group).ID())
+	return info, true
 }
 
 // ForEachParityGroup calls fn for every group, in no particular order, until fn returns false. The
@@ -521,45 +567,57 @@ func (s *State) ForEachParityGroup(fn func(protocol.ParityGroup) bool) {
 // AppendParityGroupPage appends up to limit parity groups to dst, starting at cursor. A scan starts
 // with cursor 0 and ends when next is 0. A group that exists throughout the scan is returned
 // exactly once. Unused table entries count toward limit, so a page may be short or empty.
-func (s *State) AppendParityGroupPage(dst []protocol.ParityGroup, cursor uint32, limit int) (page []protocol.ParityGroup, next uint32) {
-	i := cursor
-	if i == 0 {
-		i = 1
+func (s *State) AppendParityGroupPage(
+	dst []protocol.ParityGroup,
+	cursor uint32,
+	limit int,
+) (page []protocol.ParityGroup, next uint32) {
+	slot := cursor
+	if slot == 0 {
+		slot = 1
 	}
+
 	for ; limit > 0; limit-- {
-		if i >= s.groups.groups.Next {
+		if slot >= s.groups.groups.Next {
 			return dst, 0
 		}
-		if s.groups.groups.At(i).ID() != 0 {
+		if s.groups.groups.At(slot).ID() != 0 {
 			dst = append(dst, protocol.ParityGroup{})
-			s.groups.copyParityGroupInto(&dst[len(dst)-1], i)
+			s.groups.copyParityGroupInto(&dst[len(dst)-1], slot)
 		}
-		i++
+		slot++
 	}
-	if i >= s.groups.groups.Next {
+	if slot >= s.groups.groups.Next {
 		return dst, 0
 	}
-	return dst, i
+	return dst, slot
 }
 
 // writeImageSection writes the parity groups section of an fsimage.
 func (p *parityGroups) writeImageSection(emit op.ChunkEmitter) error {
-	k := op.ChunkWriter{Emit: emit}
+	writer := op.ChunkWriter{Emit: emit}
 	var rec ParityGroupRecord
 	for i := uint32(1); i < p.groups.Next; i++ {
-		g := p.groups.At(i)
-		if g.ID() == 0 {
+		group := p.groups.At(i)
+		if group.ID() == 0 {
 			continue
 		}
-		rec = ParityGroupRecord{Parity: g.Block.ToDFSBlock(), CRC: g.crc, Data: g.data, Members: rec.Members[:0], Digest: g.digest}
-		for m := g.first; m != 0; m = p.dataBlocks.At(m).next {
-			rec.Members = append(rec.Members, p.dataBlocks.At(m).toParityMember())
+
+		rec = ParityGroupRecord{
+			Parity:  group.Block.ToDFSBlock(),
+			CRC:     group.crc,
+			Data:    group.data,
+			Members: rec.Members[:0],
+			Digest:  group.digest,
 		}
-		rec.EncodeOrDecode(&k.Coder)
-		k.EndRecord()
+		for slot := group.first; slot != 0; slot = p.dataBlocks.At(slot).next {
+			rec.Members = append(rec.Members, p.dataBlocks.At(slot).toParityMember())
+		}
+		rec.EncodeOrDecode(&writer.Coder)
+		writer.EndRecord()
 	}
-	k.Flush()
-	return k.Err
+	writer.Flush()
+	return writer.Err
 }
 
 // loadParityGroup validates and adds a parity group from an fsimage. Files must be loaded first.
@@ -567,7 +625,8 @@ func (p *parityGroups) loadParityGroup(rec *ParityGroupRecord) error {
 	if err := p.validateGroupFromImage(rec); err != nil {
 		return err
 	}
-	p.insertParityGroup(&rec.Parity, rec.CRC, rec.Digest, rec.Data, rec.Members, func(k int) bool { return rec.Members[k].Departed })
+	isDeleted := func(k int) bool { return rec.Members[k].Departed }
+	p.insertParityGroup(&rec.Parity, rec.CRC, rec.Digest, rec.Data, rec.Members, isDeleted)
 	return nil
 }
 
@@ -576,16 +635,24 @@ func (p *parityGroups) validateGroupFromImage(rec *ParityGroupRecord) error {
 	if err := validateParityGroupFields(&o); err != nil {
 		return inode.CorruptImageError("%v", err)
 	}
+
 	// Deleted data blocks belong to no file, so only the live ones are checked against their files.
-	o.Members = slices.DeleteFunc(slices.Clone(rec.Members), func(m protocol.ParityMember) bool { return m.Departed })
+	o.Members = slices.DeleteFunc(slices.Clone(rec.Members), func(member protocol.ParityMember) bool {
+		return member.Departed
+	})
 	if err := p.checkDataBlocksUnchanged(&o, 0); err != nil {
 		return inode.CorruptImageError("%v", err)
 	}
-	for k := range rec.Members {
-		m := &rec.Members[k]
-		id := uint64(m.Block.ID)
-		if m.Departed && (id >= p.tree.Counters().NextBlock || p.tree.BlockRefByInternalID(id) != 0 || p.byBlock.Get(id) != 0) {
-			return inode.CorruptImageError("deleted block %d belongs to a file or another parity group, or was never allocated", id)
+
+	for i := range rec.Members {
+		member := &rec.Members[i]
+		if !member.Departed {
+			continue
+		}
+		id := uint64(member.Block.ID)
+		if id >= p.tree.Counters().NextBlock || p.tree.BlockRefByInternalID(id) != 0 || p.byBlock.Get(id) != 0 {
+			return inode.CorruptImageError(
+				"deleted block %d belongs to a file or another parity group, or was never allocated", id)
 		}
 	}
 	return nil
@@ -596,36 +663,46 @@ func (p *parityGroups) checkInvariants(sum *inode.SetHash) error {
 	var members, totalDeleted, bytes int64
 	groups := 0
 	for i := uint32(1); i < p.groups.Next; i++ {
-		g := p.groups.At(i)
-		if g.ID() == 0 {
+		group := p.groups.At(i)
+		if group.ID() == 0 {
 			continue
 		}
 		groups++
-		bytes += g.Size()
-		sum.Add(p.hashGroup(g))
-		n := 0
+		bytes += group.Size()
+		sum.Add(p.hashGroup(group))
+
+		count := 0
 		deleted := 0
 		longest := int64(0)
-		consistent := p.byBlock.Get(g.ID()) == i|parityRefBit && p.tree.BlockRefByInternalID(g.ID()) == 0
-		p.forEachDataBlock(g, func(slot uint32, m *groupDataBlock) {
-			n++
-			longest = max(longest, m.Size())
-			sum.Add(p.hashDataBlock(m))
-			ref := p.tree.BlockRefByInternalID(m.ID())
-			consistent = consistent && p.byBlock.Get(m.ID()) == slot && m.group == i && m.isDeleted() == (ref == 0)
-			if m.isDeleted() {
+		consistent := p.byBlock.Get(group.ID()) == i|parityRefBit && p.tree.BlockRefByInternalID(group.ID()) == 0
+		p.forEachDataBlock(group, func(slot uint32, member *groupDataBlock) {
+			count++
+			longest = max(longest, member.Size())
+			sum.Add(p.hashDataBlock(member))
+
+			ref := p.tree.BlockRefByInternalID(member.ID())
+			consistent = consistent && p.byBlock.Get(member.ID()) == slot && member.group == i &&
+				member.isDeleted() == (ref == 0)
+			if member.isDeleted() {
 				deleted++
 			} else if consistent {
-				b := p.tree.BlockAt(ref)
-				consistent = b.ToDFSBlock() == m.Block.ToDFSBlock() && b.State() == protocol.BlockCompleted
+				block := p.tree.BlockAt(ref)
+				consistent = block.ToDFSBlock() == member.Block.ToDFSBlock() &&
+					block.State() == protocol.BlockCompleted
 			}
 		})
-		if !consistent || n != int(g.members) || deleted != int(g.deleted) || deleted == n || longest != g.Size() || n > int(g.data) {
-			return fmt.Errorf("parity group %d does not match its index or its files", g.ID())
+
+		countsMatch := count == int(group.members) && deleted == int(group.deleted)
+		if !consistent || !countsMatch || deleted == count ||
+			longest != group.Size() || count > int(group.data) {
+			return fmt.Errorf("parity group %d does not match its index or its files", group.ID())
 		}
-		members, totalDeleted = members+int64(n), totalDeleted+int64(deleted)
+		members += int64(count)
+		totalDeleted += int64(deleted)
 	}
-	if groups != p.groups.Len() || members != int64(p.dataBlocks.Len()) || totalDeleted != p.deletedBlocks || bytes != p.parityBytes ||
+
+	if groups != p.groups.Len() || members != int64(p.dataBlocks.Len()) ||
+		totalDeleted != p.deletedBlocks || bytes != p.parityBytes ||
 		p.byBlock.Len() != groups+int(members) {
 		return errors.New("the numbers of parity groups and data blocks do not match their counters")
 	}

@@ -18,16 +18,18 @@ import (
 
 // validateRestorePointOp validates an op and returns the existing restore point that it names. It
 // returns nil if the op creates a restore point.
-func (s *State) validateRestorePointOp(o *op.DirSnapshot) (m *snapshotEntry, err error) {
+func (s *State) validateRestorePointOp(o *op.DirSnapshot) (point *snapshotEntry, err error) {
 	if o.Dir != dfs.RootInodeID {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "a restore point must be of the root, not of inode %d", o.Dir)
+		return nil, dfs.Errorf(dfs.IllegalArgument,
+			"a restore point must be of the root, not of inode %d", o.Dir)
 	}
-	m = s.history.restorePointByName(o.Name)
+
+	point = s.history.restorePointByName(o.Name)
 	switch o.Action {
 	case op.SnapshotCreate:
 		return nil, s.validateNewRestorePoint(o.Name)
 	case op.SnapshotDelete, op.SnapshotRollback:
-		if m == nil {
+		if point == nil {
 			return nil, NoRestorePointError(o.Name)
 		}
 		if o.Name == UpgradePoint {
@@ -35,12 +37,13 @@ func (s *State) validateRestorePointOp(o *op.DirSnapshot) (m *snapshotEntry, err
 				"Finalize the upgrade or roll it back.", UpgradePoint)
 		}
 		if o.Action == op.SnapshotDelete {
-			return m, nil
+			return point, nil
 		}
+
 		if err := s.validateUndoPoint(o.NewName); err != nil {
 			return nil, err
 		}
-		return m, s.validateRollbackOp(m)
+		return point, s.validateRollbackOp(point)
 	}
 	return nil, dfs.Errorf(dfs.IllegalArgument, "unknown restore point action %d", o.Action)
 }
@@ -50,6 +53,7 @@ func (s *State) validateUndoPoint(name string) error {
 	if err := s.validateNewRestorePoint(name); err != nil {
 		return err
 	}
+
 	switch {
 	case s.history.snap.window.startTxID == 0:
 	case name == "":
@@ -67,49 +71,56 @@ func (s *State) validateNewRestorePoint(name string) error {
 	case name == "":
 		return nil
 	case s.history.restorePointByName(name) != nil:
-		return &dfs.Error{Kind: dfs.AlreadyExists, Msg: "There is already a restore point " + strconv.Quote(name) + "."}
+		return &dfs.Error{
+			Kind: dfs.AlreadyExists,
+			Msg:  "There is already a restore point " + strconv.Quote(name) + ".",
+		}
 	case name[0] == '@' || name == ".reserved" || s.validateNewInodeNames(inode.RootSlot, []string{name}) != nil:
-		return dfs.Errorf(dfs.IllegalArgument, "Invalid restore point name: %q. It must be a valid file name that does not begin with @.", name)
+		return dfs.Errorf(dfs.IllegalArgument,
+			"Invalid restore point name: %q. It must be a valid file name that does not begin with @.", name)
 	}
 	return nil
 }
 
 // applyRestorePointOp creates, deletes or rolls back to a restore point. The op must be valid.
-func (s *State) applyRestorePointOp(o *op.DirSnapshot, snapshot *snapshotEntry, r *op.SnapshotResult) {
+func (s *State) applyRestorePointOp(o *op.DirSnapshot, snapshot *snapshotEntry, result *op.SnapshotResult) {
 	switch o.Action {
 	case op.SnapshotCreate:
-		m := s.history.createRestorePoint(o, o.Name)
-		r.Number, r.Name = m.number, m.name
+		point := s.history.createRestorePoint(o, o.Name)
+		result.Number, result.Name = point.number, point.name
 	case op.SnapshotDelete:
-		s.deleteSnapshot(snapshot, r)
+		s.deleteSnapshot(snapshot, result)
 	case op.SnapshotRollback:
-		s.rollBackTree(o, snapshot, r)
+		s.rollBackTree(o, snapshot, result)
 	}
 }
 
 // rollBackTree saves the tree as the restore point o.NewName, and rolls it back to target.
-func (s *State) rollBackTree(o *op.DirSnapshot, target *snapshotEntry, r *op.SnapshotResult) {
+func (s *State) rollBackTree(o *op.DirSnapshot, target *snapshotEntry, snapResult *op.SnapshotResult) {
 	undo := s.history.createRestorePoint(o, o.NewName)
-	r.Number, r.Name = undo.number, undo.name
-	b := rollback{s: s, target: target, deleted: &r.DeleteResult, result: new(op.RollbackResult)}
-	b.run()
+	snapResult.Number, snapResult.Name = undo.number, undo.name
+
+	rb := rollback{s: s, target: target, deleted: &snapResult.DeleteResult, result: new(op.RollbackResult)}
+	rb.run()
 	if s.history.snap.window.startTxID != 0 {
 		s.history.recordRollback(o.Time)
 	}
-	r.Rollback = b.result
+
+	snapResult.Rollback = rb.result
 	s.events.recordRollback()
-	r.DedupParityGroups()
+	snapResult.DedupParityGroups()
 }
 
 // RestorePointDiff returns the changes that lead from the current state back to a restore point.
 func (s *State) RestorePointDiff(name string, pause Pause) (*protocol.SnapshotDiff, error) {
-	m := s.history.restorePointByName(name)
-	if m == nil {
+	point := s.history.restorePointByName(name)
+	if point == nil {
 		return nil, NoRestorePointError(name)
 	}
-	d := snapshotDiffer{s: s, dir: uint64(dfs.RootInodeID), earlier: m, pause: pause}
-	changes := d.computeChanges()
-	return &protocol.SnapshotDiff{Root: "/", To: name, Reversed: true, Changes: changes}, d.err
+
+	differ := snapshotDiffer{s: s, dir: uint64(dfs.RootInodeID), earlier: point, pause: pause}
+	changes := differ.computeChanges()
+	return &protocol.SnapshotDiff{Root: "/", To: name, Reversed: true, Changes: changes}, differ.err
 }
 
 // dotPoints is the name of the virtual directory that lists the restore points.
@@ -117,12 +128,16 @@ const dotPoints = ".points"
 
 // NoRestorePointError returns the error for a restore point that does not exist.
 func NoRestorePointError(name string) error {
-	return &dfs.Error{Kind: dfs.NotFound, Msg: "There is no restore point " + strconv.Quote(name) + ", or it was deleted."}
+	return &dfs.Error{
+		Kind: dfs.NotFound,
+		Msg:  "There is no restore point " + strconv.Quote(name) + ", or it was deleted.",
+	}
 }
 
 // tooManySnapshotsError returns the error for exceeding the limit on snapshots and restore points.
 func (t *versionedTree) tooManySnapshotsError() error {
-	return snapshotError("there are already %d snapshots and restore points, and no more are possible", t.snap.snapshots.Len())
+	return snapshotError("there are already %d snapshots and restore points, and no more are possible",
+		t.snap.snapshots.Len())
 }
 
 // createRestorePoint creates a restore point. An empty name defaults to the TxID, as in @4711.
@@ -130,14 +145,20 @@ func (t *versionedTree) createRestorePoint(o *op.DirSnapshot, name string) *snap
 	if name == "" {
 		name = "@" + strconv.FormatUint(uint64(t.txID), 10)
 	}
-	return t.createSnapshot(&snapshotEntry{root: uint64(dfs.RootInodeID), name: name, time: o.Time, captureOpenFiles: true, pointTxID: max(uint64(t.txID), 1),
-		inWindow: o.Action == op.SnapshotCreate && o.Flags&op.SnapshotInHistoryWindow != 0})
+	return t.createSnapshot(&snapshotEntry{
+		root:             uint64(dfs.RootInodeID),
+		name:             name,
+		time:             o.Time,
+		captureOpenFiles: true,
+		pointTxID:        max(uint64(t.txID), 1),
+		inWindow:         o.Action == op.SnapshotCreate && o.Flags&op.SnapshotInHistoryWindow != 0,
+	})
 }
 
 // restorePointByName returns the restore point with the given name, or nil.
 func (t *versionedTree) restorePointByName(name string) *snapshotEntry {
-	m, _ := t.snap.snapshots.Get(t.snap.byName[snapshotName{name: name}])
-	return m
+	point, _ := t.snap.snapshots.Get(t.snap.byName[snapshotName{name: name}])
+	return point
 }
 
 // liveRestorePoints returns the restore points that are not deleted, oldest first.
@@ -147,8 +168,8 @@ func (t *versionedTree) liveRestorePoints() (list []*snapshotEntry) {
 	}
 	root, _ := t.snap.dirs.Get(uint64(dfs.RootInodeID))
 	for _, number := range root.snapshots {
-		if m, _ := t.snap.snapshots.Get(number); m.pointTxID != 0 && !m.deleted {
-			list = append(list, m)
+		if snapshot, _ := t.snap.snapshots.Get(number); snapshot.pointTxID != 0 && !snapshot.deleted {
+			list = append(list, snapshot)
 		}
 	}
 	return list
@@ -164,9 +185,13 @@ func (t *versionedTree) dirHasSnapshots(root snapshottableDir) bool {
 
 // RestorePoints returns all restore points, oldest first.
 func (s *State) RestorePoints() (list []protocol.RestorePoint) {
-	for _, m := range s.history.liveRestorePoints() {
-		list = append(list, protocol.RestorePoint{Name: m.name, Time: m.time, TxID: dfs.TxID(m.pointTxID),
-			Auto: m.name[0] == '@' && m.name != UpgradePoint})
+	for _, point := range s.history.liveRestorePoints() {
+		list = append(list, protocol.RestorePoint{
+			Name: point.name,
+			Time: point.time,
+			TxID: dfs.TxID(point.pointTxID),
+			Auto: point.name[0] == '@' && point.name != UpgradePoint,
+		})
 	}
 	return list
 }
@@ -174,11 +199,11 @@ func (s *State) RestorePoints() (list []protocol.RestorePoint) {
 // HasChangedSinceRestorePoint reports whether the tree may have changed since the named restore
 // point.
 func (s *State) HasChangedSinceRestorePoint(name string) bool {
-	m := s.history.restorePointByName(name)
-	if m == nil || s.tree.Counters().NextInode != m.nextInodeID {
+	point := s.history.restorePointByName(name)
+	if point == nil || s.tree.Counters().NextInode != point.nextInodeID {
 		return true
 	}
-	_, changed := s.history.snap.versionEnds.Ceiling(versionEnd{until: m.number})
+	_, changed := s.history.snap.versionEnds.Ceiling(versionEnd{until: point.number})
 	return changed
 }
 
@@ -188,16 +213,20 @@ func (s *State) RestorePointUsage() (inodes, bytes int64) {
 	if s.history.snap.window.pointCount == 0 {
 		return 0, 0
 	}
+
+	// Retained inodes count toward the root's usage but are not its children. They are what
+	// remains after subtracting the root itself and its children's subtrees.
 	inodes, bytes = s.tree.QuotaUsage(inode.RootSlot)
 	inodes--
-	s.tree.ForEachChild(inode.RootSlot, func(i uint32) bool {
-		ns, ds := s.tree.QuotaUsage(i)
-		inodes, bytes = inodes-ns, bytes-ds
+	s.tree.ForEachChild(inode.RootSlot, func(child uint32) bool {
+		childInodes, childBytes := s.tree.QuotaUsage(child)
+		inodes, bytes = inodes-childInodes, bytes-childBytes
 		return true
 	})
 	return inodes, bytes
 }
 
+// snapshotContainsInode reports whether an inode was under the snapshot's root when it was taken.
 func (t *versionedTree) snapshotContainsInode(inodeID uint64, snapshot *snapshotEntry) bool {
 	return t.newestSnapshotContainingInode(inodeID, snapshot.number-1, snapshot.number+1) == snapshot.number
 }

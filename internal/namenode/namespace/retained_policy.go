@@ -35,30 +35,32 @@ func (s *State) choosePolicyAfterRename(plan renamePlan) uint8 {
 	if isSetByUser || in.Parent() == plan.dir || s.FeatureLevel() < feature.RetainedPolicies {
 		return own
 	}
-	old, next := s.tree.InheritedStoragePolicy(plan.src), s.tree.InheritedStoragePolicy(plan.dir)
+
+	oldPolicy := s.tree.InheritedStoragePolicy(plan.src)
+	newPolicy := s.tree.InheritedStoragePolicy(plan.dir)
 	hasLayout := (in.IsDir() || in.IsFile() && !in.IsStriped()) && in.BlockOrChildCount() > 0
-	if !hasLayout || dfs.ParityGroupSize(old) == dfs.ParityGroupSize(next) {
+	if !hasLayout || dfs.ParityGroupSize(oldPolicy) == dfs.ParityGroupSize(newPolicy) {
 		return dfs.PolicyUnspecified
 	}
-	return cmp.Or(old, dfs.PolicyHot)
+	return cmp.Or(oldPolicy, dfs.PolicyHot)
 }
 
 // setRetainedPolicy replaces an inode's retained policy, or ends it with dfs.PolicyUnspecified.
-func (s *State) setRetainedPolicy(e inode.Editor, policy uint8) {
-	m := s.tree.InodeMetadata(s.tree.InodeAt(e.Slot()))
-	m.Policy = policy
-	e.SetMetadata(m)
-	s.markPolicyRetained(e, policy != dfs.PolicyUnspecified)
+func (s *State) setRetainedPolicy(editor inode.Editor, policy uint8) {
+	metadata := s.tree.InodeMetadata(s.tree.InodeAt(editor.Slot()))
+	metadata.Policy = policy
+	editor.SetMetadata(metadata)
+	s.markPolicyRetained(editor, policy != dfs.PolicyUnspecified)
 }
 
 // markPolicyRetained adds or removes RetainedPolicyXAttr.
-func (s *State) markPolicyRetained(e inode.Editor, isRetained bool) {
-	list := slices.Clone(s.tree.XAttrs(s.tree.InodeAt(e.Slot()).ID()))
-	switch at, found := findXAttr(list, dfs.XAttrSystem, RetainedPolicyXAttr); {
+func (s *State) markPolicyRetained(editor inode.Editor, isRetained bool) {
+	xattrs := slices.Clone(s.tree.XAttrs(s.tree.InodeAt(editor.Slot()).ID()))
+	switch at, found := findXAttr(xattrs, dfs.XAttrSystem, RetainedPolicyXAttr); {
 	case isRetained && !found:
 		marker := dfs.XAttr{Space: dfs.XAttrSystem, Name: RetainedPolicyXAttr, Value: []byte{}}
-		e.PutXAttrs(slices.Insert(list, at, marker))
+		editor.PutXAttrs(slices.Insert(xattrs, at, marker))
 	case !isRetained && found:
-		e.PutXAttrs(slices.Delete(list, at, at+1))
+		editor.PutXAttrs(slices.Delete(xattrs, at, at+1))
 	}
 }

@@ -44,28 +44,30 @@ func (c *UndoCollector) AddUndoRecord(rec []byte) error {
 	if len(rec) == 0 {
 		return nil
 	}
-	_, next, err := DecodeUndoRecord(slices.Clone(rec), func(record any) {
-		switch r := record.(type) {
+
+	_, nextInodeID, err := DecodeUndoRecord(slices.Clone(rec), func(record any) {
+		switch entry := record.(type) {
 		case *op.VersionRecord:
-			if key := (undoKey{r.Inode, c.rollbackTxID != 0}); c.seen[key] == 0 {
-				r.Until = uint64(c.rollbackTxID)
-				c.op.Versions = append(c.op.Versions, *r)
+			if key := (undoKey{entry.Inode, c.rollbackTxID != 0}); c.seen[key] == 0 {
+				entry.Until = uint64(c.rollbackTxID)
+				c.op.Versions = append(c.op.Versions, *entry)
 				c.seen[key] = len(c.op.Versions)
 			}
 		case *op.PreviousQuotas:
-			if c.rollbackTxID == 0 && !c.quotas[r.Inode] {
-				c.quotas[r.Inode] = true
-				c.op.Quotas = append(c.op.Quotas, *r)
+			if c.rollbackTxID == 0 && !c.quotas[entry.Inode] {
+				c.quotas[entry.Inode] = true
+				c.op.Quotas = append(c.op.Quotas, *entry)
 			}
 		case *UndoBlockList:
-			key := undoKey{r.File, c.rollbackTxID != 0}
+			key := undoKey{entry.File, c.rollbackTxID != 0}
 			if _, ok := c.blocks[key]; !ok {
-				c.blocks[key] = r.Blocks
+				c.blocks[key] = entry.Blocks
 			}
 		}
 	})
+
 	if c.op.Next == 0 && c.rollbackTxID == 0 {
-		c.op.Next = dfs.InodeID(next)
+		c.op.Next = dfs.InodeID(nextInodeID)
 	}
 	return err
 }
@@ -114,19 +116,26 @@ func (t *versionedTree) checkRetroactiveRestorePoint(o *op.Recall) (until *snaps
 		return nil, nil
 	}
 	if _, deleting := t.snap.snapshots.Get(restorePointNumberAt(o.TxID)); deleting {
-		return nil, &dfs.Error{Kind: dfs.Retriable, Msg: "This restore point is being deleted. Try again in a few seconds."}
+		return nil, &dfs.Error{
+			Kind: dfs.Retriable,
+			Msg:  "This restore point is being deleted. Try again in a few seconds.",
+		}
 	}
 	if t.snap.snapshots.Len() >= maxSnapshotCount {
 		return nil, t.tooManySnapshotsError()
 	}
+
 	until = t.firstRestorePointAfterTxID(o.TxID)
 	if until == nil || dfs.TxID(until.pointTxID) != o.Until || uint64(o.Next) > until.nextInodeID {
 		return nil, errConflict
 	}
-	for k := range o.Versions {
-		v := &o.Versions[k]
-		if i := t.tree.SlotByID(v.Inode); i != 0 && !t.tree.InodeAt(i).CouldHaveHadRedundancy(v.Replication) {
-			return nil, dfs.Errorf(dfs.IllegalArgument, "inode %d never had another erasure coding policy", v.Inode)
+
+	for i := range o.Versions {
+		version := &o.Versions[i]
+		slot := t.tree.SlotByID(version.Inode)
+		if slot != 0 && !t.tree.InodeAt(slot).CouldHaveHadRedundancy(version.Replication) {
+			return nil, dfs.Errorf(dfs.IllegalArgument,
+				"inode %d never had another erasure coding policy", version.Inode)
 		}
 	}
 	return until, nil
@@ -142,76 +151,92 @@ func (t *versionedTree) createRetroactiveRestorePoint(o *op.Recall) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	r := &op.SnapshotResult{DeleteResult: op.DeleteResult{OK: true}, Name: autoRestorePointName(o.TxID)}
+	result := &op.SnapshotResult{DeleteResult: op.DeleteResult{OK: true}, Name: autoRestorePointName(o.TxID)}
 	if until == nil {
-		r.Number = t.restorePointByName(r.Name).number
-		return r, nil
+		result.Number = t.restorePointByName(result.Name).number
+		return result, nil
 	}
-	next := uint64(o.Next)
-	if next == 0 {
-		next = until.nextInodeID
+
+	nextID := uint64(o.Next)
+	if nextID == 0 {
+		nextID = until.nextInodeID
 	}
-	m := &snapshotEntry{
+	point := &snapshotEntry{
 		number:           restorePointNumberAt(o.TxID),
 		root:             uint64(dfs.RootInodeID),
-		name:             r.Name,
+		name:             result.Name,
 		time:             o.When,
-		nextInodeID:      next,
+		nextInodeID:      nextID,
 		captureOpenFiles: true,
 		pointTxID:        uint64(o.TxID),
 		inWindow:         true,
 	}
-	c := restorePointBuilder{
-		s:        t,
-		m:        m,
+	builder := restorePointBuilder{
+		history:  t,
+		point:    point,
 		until:    until,
 		versions: map[uint64]*op.VersionRecord{},
 		inTree:   map[uint64]bool{uint64(dfs.RootInodeID): true},
 		quotas:   map[uint64]*dirQuotas{},
 	}
-	for k := range o.Versions {
-		v := &o.Versions[k]
-		if v.Inode >= next || t.tree.SlotByID(v.Inode) == 0 {
+
+	for i := range o.Versions {
+		version := &o.Versions[i]
+		if version.Inode >= nextID || t.tree.SlotByID(version.Inode) == 0 {
 			continue
 		}
 		// A rollback's undo record is needed only for the inodes that it undeleted. Skip an inode
 		// that a snapshot from before the rollback contains, because its state is already saved.
-		if v.Until != 0 && t.newestSnapshotContainingInode(v.Inode, m.number, restorePointNumberAt(dfs.TxID(v.Until))) != 0 {
-			continue
+		if version.Until != 0 {
+			rollbackNumber := restorePointNumberAt(dfs.TxID(version.Until))
+			if t.newestSnapshotContainingInode(version.Inode, point.number, rollbackNumber) != 0 {
+				continue
+			}
 		}
-		if first := c.versions[v.Inode]; first == nil {
-			c.versions[v.Inode] = v
+
+		if first := builder.versions[version.Inode]; first == nil {
+			builder.versions[version.Inode] = version
 		} else if len(first.Blocks) == 0 {
-			first.Blocks = v.Blocks
+			first.Blocks = version.Blocks
 		}
 	}
+
 	// Before changing anything, determine which inodes existed at the past transaction.
-	var list []*op.VersionRecord
-	for k := range o.Versions {
-		if v := &o.Versions[k]; c.versions[v.Inode] == v && c.existedAtRestorePoint(v.Inode) {
-			list = append(list, v)
+	var existing []*op.VersionRecord
+	for i := range o.Versions {
+		version := &o.Versions[i]
+		if builder.versions[version.Inode] == version && builder.existedAtRestorePoint(version.Inode) {
+			existing = append(existing, version)
 		}
 	}
-	root, _ := t.snap.dirs.Get(m.root)
-	at, _ := slices.BinarySearch(root.snapshots, m.number)
-	t.setSnapshottableDir(m.root, snapshottableDir{root.allowed, slices.Insert(slices.Clone(root.snapshots), at, m.number)})
-	t.putSnapshot(m)
-	for k := range o.Quotas {
-		q := &o.Quotas[k]
-		c.quotas[q.Inode] = &dirQuotas{q.Limits[0], q.Limits[1], dfs.TypeSpace(q.Limits[2:])}
+
+	root, _ := t.snap.dirs.Get(point.root)
+	at, _ := slices.BinarySearch(root.snapshots, point.number)
+	numbers := slices.Insert(slices.Clone(root.snapshots), at, point.number)
+	t.setSnapshottableDir(point.root, snapshottableDir{root.allowed, numbers})
+	t.putSnapshot(point)
+
+	for i := range o.Quotas {
+		previous := &o.Quotas[i]
+		builder.quotas[previous.Inode] = &dirQuotas{
+			ns:    previous.Limits[0],
+			ds:    previous.Limits[1],
+			types: dfs.TypeSpace(previous.Limits[2:]),
+		}
 	}
-	for _, v := range list {
-		c.insertInodeVersion(v)
+	for _, version := range existing {
+		builder.insertInodeVersion(version)
 	}
-	r.Number = m.number
-	return r, nil
+
+	result.Number = point.number
+	return result, nil
 }
 
 // restorePointBuilder holds the working state for creating a restore point of a past transaction.
 type restorePointBuilder struct {
-	s        *versionedTree
-	m        *snapshotEntry
-	until    *snapshotEntry
+	history  *versionedTree
+	point    *snapshotEntry // the restore point being created
+	until    *snapshotEntry // the next later restore point
 	versions map[uint64]*op.VersionRecord
 	inTree   map[uint64]bool       // cached results of existedAtRestorePoint, by inode ID
 	quotas   map[uint64]*dirQuotas // old quotas of directories whose quotas changed later
@@ -223,18 +248,20 @@ func (pb *restorePointBuilder) existedAtRestorePoint(inodeID uint64) (ok bool) {
 	if ok, known := pb.inTree[inodeID]; known {
 		return ok
 	}
-	if v := pb.versions[inodeID]; v != nil {
-		ok = v.Parent != 0 && v.Since < pb.m.number && pb.existedAtRestorePoint(v.Parent)
-	} else if i := pb.s.tree.SlotByID(inodeID); i != 0 && inodeID < pb.m.nextInodeID {
+
+	if version := pb.versions[inodeID]; version != nil {
+		ok = version.Parent != 0 && version.Since < pb.point.number && pb.existedAtRestorePoint(version.Parent)
+	} else if slot := pb.history.tree.SlotByID(inodeID); slot != 0 && inodeID < pb.point.nextInodeID {
 		parent, since := uint64(0), uint64(0)
-		if x := pb.s.inodeAtSnapshot(inodeID, pb.until); x.version != nil {
-			parent, since = x.version.parent, x.version.since
-		} else if in := pb.s.tree.InodeAt(i); in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
-			parent = pb.s.tree.InodeAt(in.Parent()).ID()
-			since, _ = pb.s.snap.moved.Get(inodeID)
+		if later := pb.history.inodeAtSnapshot(inodeID, pb.until); later.version != nil {
+			parent, since = later.version.parent, later.version.since
+		} else if in := pb.history.tree.InodeAt(slot); in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
+			parent = pb.history.tree.InodeAt(in.Parent()).ID()
+			since, _ = pb.history.snap.moved.Get(inodeID)
 		}
-		ok = parent != 0 && since < pb.m.number && pb.existedAtRestorePoint(parent)
+		ok = parent != 0 && since < pb.point.number && pb.existedAtRestorePoint(parent)
 	}
+
 	pb.inTree[inodeID] = ok
 	return ok
 }
@@ -242,59 +269,72 @@ func (pb *restorePointBuilder) existedAtRestorePoint(inodeID uint64) (ok bool) {
 // insertInodeVersion saves an inode's past state for the new restore point. If the inode was
 // renamed afterwards, it also records that the rename came later, so that the restore point shows
 // the inode only under its old name.
-func (pb *restorePointBuilder) insertInodeVersion(r *op.VersionRecord) {
-	s, i := pb.s, pb.s.tree.SlotByID(r.Inode)
-	r.Until = pb.m.number
-	v := s.inodeVersionFromRecord(r)
-	v.quotas = pb.quotas[r.Inode]
-	old, _ := s.snap.versions.Get(r.Inode)
-	at := versionIndexForSnapshot(old, pb.m.number)
-	if s.tree.InodeAt(i).IsFile() {
-		if v.blocks == nil && at < len(old) {
-			v.blocks = old[at].blocks
+func (pb *restorePointBuilder) insertInodeVersion(record *op.VersionRecord) {
+	t := pb.history
+	slot := t.tree.SlotByID(record.Inode)
+	record.Until = pb.point.number
+	version := t.inodeVersionFromRecord(record)
+	version.quotas = pb.quotas[record.Inode]
+
+	old, _ := t.snap.versions.Get(record.Inode)
+	at := versionIndexForSnapshot(old, pb.point.number)
+	if t.tree.InodeAt(slot).IsFile() {
+		if version.blocks == nil && at < len(old) {
+			version.blocks = old[at].blocks
 		}
-		pb.trimBlocksToFileLength(i, &v)
+		pb.trimBlocksToFileLength(slot, &version)
 	}
-	next, moved := slices.Insert(slices.Clone(old), at, v), false
-	for k := at + 1; k < len(next); k++ {
-		w := &next[k]
-		moved = moved || w.parent != v.parent || w.name != v.name
+
+	// From the first later version with another parent or name on, all versions follow a rename.
+	versions := slices.Insert(slices.Clone(old), at, version)
+	moved := false
+	for i := at + 1; i < len(versions); i++ {
+		later := &versions[i]
+		moved = moved || later.parent != version.parent || later.name != version.name
 		if moved {
-			w.since = max(w.since, pb.m.number)
+			later.since = max(later.since, pb.point.number)
 		}
 	}
-	if in := s.tree.InodeAt(i); in.Parent() != 0 && (moved || s.tree.InodeAt(in.Parent()).ID() != v.parent || string(s.tree.NameBytes(in)) != v.name) {
-		since, _ := s.snap.moved.Get(r.Inode)
-		s.setLastSnapshotBeforeRename(r.Inode, max(since, pb.m.number))
+
+	in := t.tree.InodeAt(slot)
+	isRenamed := in.Parent() != 0 && (moved ||
+		t.tree.InodeAt(in.Parent()).ID() != version.parent ||
+		string(t.tree.NameBytes(in)) != version.name)
+	if isRenamed {
+		since, _ := t.snap.moved.Get(record.Inode)
+		t.setLastSnapshotBeforeRename(record.Inode, max(since, pb.point.number))
 	}
-	s.setInodeVersions(r.Inode, next)
+	t.setInodeVersions(record.Inode, versions)
 }
 
-// trimBlocksToFileLength drops the blocks beyond the file length from v, a file's state in a
+// trimBlocksToFileLength drops the blocks beyond the file length from version, a file's state in a
 // restore point. If a remaining block has since moved to another file, it records that both files
-// need it.
-func (pb *restorePointBuilder) trimBlocksToFileLength(slot uint32, v *inodeVersion) {
-	s, remaining := pb.s, v.size
-	if v.blocks == nil {
-		v.size = min(v.size, s.tree.InodeAt(slot).Size())
+// need the block.
+func (pb *restorePointBuilder) trimBlocksToFileLength(slot uint32, version *inodeVersion) {
+	t, remaining := pb.history, version.size
+	if version.blocks == nil {
+		version.size = min(version.size, t.tree.InodeAt(slot).Size())
 		return
 	}
-	var list []uint64
-	for _, b := range v.blocks {
-		ref := s.tree.BlockRefByInternalID(b)
+
+	var kept []uint64
+	for _, blockID := range version.blocks {
+		ref := t.tree.BlockRefByInternalID(blockID)
 		if ref == 0 || remaining <= 0 {
 			break
 		}
-		remaining -= min(remaining, s.tree.BlockAt(ref).Size())
-		list = append(list, b)
-		if file := s.tree.FileSlotOfBlock(ref); file != slot {
-			id := s.tree.InodeAt(file).ID()
-			if owner := s.snap.shadowOwner[id]; owner != 0 {
+		remaining -= min(remaining, t.tree.BlockAt(ref).Size())
+		kept = append(kept, blockID)
+
+		if file := t.tree.FileSlotOfBlock(ref); file != slot {
+			id := t.tree.InodeAt(file).ID()
+			if owner := t.snap.shadowOwner[id]; owner != 0 {
 				id = owner
 			}
-			claimants, _ := s.snap.claimants.Get(id)
-			s.recordFilesSharingBlocks(id, append(slices.Clone(claimants), s.tree.InodeAt(slot).ID())...)
+			claimants, _ := t.snap.claimants.Get(id)
+			t.recordFilesSharingBlocks(id, append(slices.Clone(claimants), t.tree.InodeAt(slot).ID())...)
 		}
 	}
-	v.blocks, v.size = list, v.size-remaining
+
+	version.blocks, version.size = kept, version.size-remaining
 }

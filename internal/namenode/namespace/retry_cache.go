@@ -86,9 +86,10 @@ func (s *State) RetryCacheLimits() RetryCacheLimits { return s.retry.limits }
 // loadRetryCacheLimits reads the limits from the cluster settings. They apply from the next call.
 func (s *State) loadRetryCacheLimits() {
 	value, _ := s.tree.ClusterSetting(retryLimitsKey)
-	l := &s.retry.limits
-	if _, err := fmt.Sscan(value, &l.Capacity, &l.ExpiryMS); err != nil || l.Capacity < 1 || l.ExpiryMS < 1 {
-		*l = DefaultRetryCacheLimits()
+	limits := &s.retry.limits
+	_, err := fmt.Sscan(value, &limits.Capacity, &limits.ExpiryMS)
+	if err != nil || limits.Capacity < 1 || limits.ExpiryMS < 1 {
+		*limits = DefaultRetryCacheLimits()
 	}
 }
 
@@ -130,7 +131,8 @@ type retryCache struct {
 
 func hashCallID(call *protocol.CallID) uint64 {
 	a, b := binary.LittleEndian.Uint64(call.Client[:8]), binary.LittleEndian.Uint64(call.Client[8:])
-	return inode.MixHashWords(inode.MixHashWords(a^inode.MixA, b^inode.MixB)^inode.MixC, uint64(uint32(call.Call))^inode.MixD)
+	client := inode.MixHashWords(a^inode.MixA, b^inode.MixB)
+	return inode.MixHashWords(client^inode.MixC, uint64(uint32(call.Call))^inode.MixD)
 }
 
 // indexHash returns the hash under which the retry cache indexes a call ID. Runs of 16 consecutive
@@ -154,7 +156,15 @@ func (e *retryEntry) digestHash() inode.SetHash {
 		flags |= 1
 	}
 	call := e.callID()
-	return inode.HashRecordForDigest(inode.TagRetry, hashCallID(&call), uint64(uint32(e.call)), flags, uint64(e.time), e.id, e.extra)
+	return inode.HashRecordForDigest(
+		inode.TagRetry,
+		hashCallID(&call),
+		uint64(uint32(e.call)),
+		flags,
+		uint64(e.time),
+		e.id,
+		e.extra,
+	)
 }
 
 func (e *retryEntry) level() retryLevel {
@@ -206,6 +216,7 @@ func (c *retryCache) mayHaveEvicted(call *protocol.CallID, level retryLevel) boo
 	if c.levels[level].entries == 0 {
 		return false
 	}
+
 	key := keyOnLevel(call, level)
 	slot := c.findSlot(&key, level)
 	return slot != 0 && (level == levelUser || !isCallAfter(call.Call, int32(c.entries.At(slot).extra)))
@@ -221,21 +232,23 @@ func (c *retryCache) interval(from, to uint32) int64 {
 }
 
 // add caches a successful call, drops the expired entries, and evicts those that do not fit.
-func (c *retryCache) add(e retryEntry) {
+func (c *retryCache) add(entry retryEntry) {
 	if c.all.last != 0 {
 		// Concurrent calls reach the edit log out of time order. Keep the retry cache's timestamps
 		// monotonic, or the same interval would be counted twice and entries would expire early.
-		if last := c.entries.At(c.all.last).time; e.time < last && last-e.time < dfs.RetryCacheLifetimeMS {
-			e.time = last
+		last := c.entries.At(c.all.last).time
+		if entry.time < last && last-entry.time < dfs.RetryCacheLifetimeMS {
+			entry.time = last
 		}
 	}
-	c.appendEntry(&e)
+	c.appendEntry(&entry)
+
 	for c.age > c.limits.ExpiryMS {
 		c.drop(c.all.first)
 	}
 	for level := range levelUser {
 		for c.levels[level].entries > c.limits.Capacity {
-			c.evict(c.levels[level].nextVictim(), e.time)
+			c.evict(c.levels[level].nextVictim(), entry.time)
 		}
 	}
 }
@@ -245,34 +258,38 @@ func (c *retryCache) evict(slot uint32, now int64) {
 	victim := c.entries.At(slot)
 	call, level := victim.callID(), victim.level()+1
 	c.drop(slot)
+
 	key := keyOnLevel(&call, level)
-	e := retryEntry{client: key.Client, call: key.Call, time: now}
+	entry := retryEntry{client: key.Client, call: key.Call, time: now}
 	old := c.findSlot(&key, level)
+	// A client's entry holds the newest of its evicted calls.
 	if level == levelClient {
-		e.extra = uint64(uint32(call.Call))
+		entry.extra = uint64(uint32(call.Call))
 		if old != 0 && isCallAfter(int32(c.entries.At(old).extra), call.Call) {
-			e.extra = c.entries.At(old).extra
+			entry.extra = c.entries.At(old).extra
 		}
 	}
-	c.appendEntry(&e)
+
+	c.appendEntry(&entry)
 	if old != 0 {
 		c.drop(old)
 	}
 }
 
-// appendEntry adds e as the newest entry.
-func (c *retryCache) appendEntry(e *retryEntry) {
+// appendEntry adds an entry as the newest one.
+func (c *retryCache) appendEntry(entry *retryEntry) {
 	slot := c.entries.Alloc()
-	*c.entries.MutableAt(slot) = *e
+	*c.entries.MutableAt(slot) = *entry
 	c.age += c.interval(c.all.last, slot)
 	c.pushBack(&c.all, listAll, slot)
-	c.sum.Add(e.digestHash())
-	if e.level() != levelClock {
-		key := e.callID()
+	c.sum.Add(entry.digestHash())
+
+	if entry.level() != levelClock {
+		key := entry.callID()
 		c.index.Insert(c.indexHash(&key), slot)
 		c.enqueue(slot)
 	}
-	if e.level() == levelCall {
+	if entry.level() == levelCall {
 		c.added++
 	}
 }
@@ -280,38 +297,46 @@ func (c *retryCache) appendEntry(e *retryEntry) {
 // drop removes an entry. If the interval between its neighbors would then exceed the cap, an entry
 // of levelClock takes its place, since the older entries would otherwise become younger.
 func (c *retryCache) drop(slot uint32) {
-	e := *c.entries.At(slot)
-	c.sum.Sub(e.digestHash())
-	if e.level() != levelClock {
-		key := e.callID()
+	entry := *c.entries.At(slot)
+	c.sum.Sub(entry.digestHash())
+	if entry.level() != levelClock {
+		key := entry.callID()
 		c.index.Remove(c.indexHash(&key), slot)
 		c.dequeue(slot)
 	}
-	prev, next := e.links[listAll].prev, e.links[listAll].next
-	lost := c.interval(prev, slot) + c.interval(slot, next) - c.interval(prev, next)
-	if prev != 0 && lost > 0 {
+
+	prev, next := entry.links[listAll].prev, entry.links[listAll].next
+	lostAge := c.interval(prev, slot) + c.interval(slot, next) - c.interval(prev, next)
+	if prev != 0 && lostAge > 0 {
 		key := keyOnLevel(nil, levelClock)
-		clock := retryEntry{client: key.Client, call: key.Call, time: e.time, links: e.links}
+		clock := retryEntry{client: key.Client, call: key.Call, time: entry.time, links: entry.links}
 		*c.entries.MutableAt(slot) = clock
 		c.sum.Add(clock.digestHash())
 		return
 	}
-	c.age -= lost
+
+	c.age -= lostAge
 	c.unlink(&c.all, listAll, slot)
 	c.entries.FreeSlot(slot)
 }
 
 // loadEntry appends an entry of an image.
 func (c *retryCache) loadEntry(rec *RetryRecord) error {
-	e := retryEntry{
-		client: rec.Call.Client, call: rec.Call.Call, kind: rec.Kind, ok: rec.OK,
-		time: rec.Time, id: rec.ID, extra: rec.Extra,
+	entry := retryEntry{
+		client: rec.Call.Client,
+		call:   rec.Call.Call,
+		kind:   rec.Kind,
+		ok:     rec.OK,
+		time:   rec.Time,
+		id:     rec.ID,
+		extra:  rec.Extra,
 	}
-	hasLevel := e.kind != 0 || e.call < 0 && e.call >= -int32(levelClock)
-	if !hasLevel || rec.Call.IsZero() || c.findSlot(&rec.Call, e.level()) != 0 {
+	hasLevel := entry.kind != 0 || entry.call < 0 && entry.call >= -int32(levelClock)
+	if !hasLevel || rec.Call.IsZero() || c.findSlot(&rec.Call, entry.level()) != 0 {
 		return inode.CorruptImageError("invalid or duplicate retry cache entry")
 	}
-	c.appendEntry(&e)
+
+	c.appendEntry(&entry)
 	return nil
 }
 
@@ -319,9 +344,14 @@ func (c *retryCache) loadEntry(rec *RetryRecord) error {
 // before. isFirstAttempt means that the client has not sent the call earlier. That alone proves
 // nothing, because a later attempt can overtake it.
 func (s *State) CheckCallNotEvicted(call protocol.CallID, isFirstAttempt bool) error {
-	c := &s.retry
-	if call.IsZero() ||
-		!c.mayHaveEvicted(&call, levelClient) && (isFirstAttempt || !c.mayHaveEvicted(&call, levelUser)) {
+	if call.IsZero() {
+		return nil
+	}
+
+	cache := &s.retry
+	mayBeEvicted := cache.mayHaveEvicted(&call, levelClient) ||
+		!isFirstAttempt && cache.mayHaveEvicted(&call, levelUser)
+	if !mayBeEvicted {
 		return nil
 	}
 	return dfs.Errorf(dfs.Other, "The call may already have been executed, but its user has made too "+
@@ -363,88 +393,89 @@ func RetryKeyPrecedes(key, later protocol.CallID) bool {
 
 // rebuildCachedResult rebuilds a cached call's result. The IDs match the original, but times and
 // lengths may have changed. Freed blocks are omitted, as the NameNode has already handled them.
-func (s *State) rebuildCachedResult(e *retryEntry) any {
-	id := dfs.InodeID(e.id)
+func (s *State) rebuildCachedResult(entry *retryEntry) any {
+	id := dfs.InodeID(entry.id)
 	status := dfs.FileStatus{Type: dfs.TypeFile, ID: id}
-	if i := s.tree.LookupLiveInode(id); i != 0 {
-		status = s.fileStatus(i)
+	if slot := s.tree.LookupLiveInode(id); slot != 0 {
+		status = s.fileStatus(slot)
 	}
-	switch e.kind {
+
+	switch entry.kind {
 	case op.KindMkdirs:
-		return e.ok
+		return entry.ok
 	case op.KindCreate, op.KindCreateClosed:
 		return &op.CreateResult{Status: status, Retried: true}
 	case op.KindAppend:
-		r := &op.AppendResult{Status: status}
-		if b, ok := s.Block(dfs.BlockID(e.extra)); ok && e.extra != 0 {
-			if last, ok := s.LastBlock(id); ok && last.ID == b.ID {
-				r.Last = &last
+		result := &op.AppendResult{Status: status}
+		if block, ok := s.Block(dfs.BlockID(entry.extra)); ok && entry.extra != 0 {
+			if last, ok := s.LastBlock(id); ok && last.ID == block.ID {
+				result.Last = &last
 			}
 		}
-		return r
+		return result
 	case op.KindDelete:
-		return &op.DeleteResult{OK: e.ok}
+		return &op.DeleteResult{OK: entry.ok}
 	case op.KindDirSnapshot:
-		r := &op.SnapshotResult{DeleteResult: op.DeleteResult{OK: e.ok}, Number: e.extra}
-		if m, ok := s.history.snap.snapshots.Get(e.extra); ok {
-			r.Name = m.name
+		result := &op.SnapshotResult{DeleteResult: op.DeleteResult{OK: entry.ok}, Number: entry.extra}
+		if snapshot, ok := s.history.snap.snapshots.Get(entry.extra); ok {
+			result.Name = snapshot.name
 		}
-		return r
+		return result
 	case op.KindRename:
-		return &op.RenameResult{OK: e.ok}
+		return &op.RenameResult{OK: entry.ok}
 	case op.KindTruncate:
-		return &op.TruncateResult{Done: e.ok, File: id}
+		return &op.TruncateResult{Done: entry.ok, File: id}
 	case op.KindSetAttr:
-		return &op.SetAttrResult{OK: e.ok}
+		return &op.SetAttrResult{OK: entry.ok}
 	case op.KindAddBlock:
-		b, _ := s.Block(dfs.BlockID(e.extra))
-		return &op.AddBlockResult{Block: b.Block, Retried: true}
+		block, _ := s.Block(dfs.BlockID(entry.extra))
+		return &op.AddBlockResult{Block: block.Block, Retried: true}
 	case op.KindConcat, op.KindUpdateBlocks, op.KindClose, op.KindAbandonBlock, op.KindCommitSync:
-		b, _ := s.Block(dfs.BlockID(e.extra))
-		return &op.BlockChange{File: id, Block: b.Block}
+		block, _ := s.Block(dfs.BlockID(entry.extra))
+		return &op.BlockChange{File: id, Block: block.Block}
 	case op.KindNextStamp:
-		return dfs.GenStamp(e.extra)
+		return dfs.GenStamp(entry.extra)
 	case op.KindParityGroup:
-		b, _ := s.Block(dfs.BlockID(e.extra))
-		b.ID = dfs.BlockID(e.extra)
-		return &protocol.GroupChange{Parity: b.Block}
+		block, _ := s.Block(dfs.BlockID(entry.extra))
+		block.ID = dfs.BlockID(entry.extra)
+		return &protocol.GroupChange{Parity: block.Block}
 	}
 	return nil
 }
 
 // newRetryEntry returns the retry cache entry for an op that has just succeeded.
-func newRetryEntry(h *op.Head, kind op.Kind, result any) retryEntry {
-	e := retryEntry{client: h.Call.Client, call: h.Call.Call, kind: kind, ok: true, time: h.Time}
+func newRetryEntry(head *op.Head, kind op.Kind, result any) retryEntry {
+	entry := retryEntry{client: head.Call.Client, call: head.Call.Call, kind: kind, ok: true, time: head.Time}
 	switch r := result.(type) {
 	case bool:
-		e.ok = r
+		entry.ok = r
 	case *op.CreateResult:
-		e.id = uint64(r.Status.ID)
+		entry.id = uint64(r.Status.ID)
 	case *op.AppendResult:
-		e.id = uint64(r.Status.ID)
+		entry.id = uint64(r.Status.ID)
 		if r.Last != nil {
-			e.extra = uint64(r.Last.ID)
+			entry.extra = uint64(r.Last.ID)
 		}
 	case *op.DeleteResult:
-		e.ok = r.OK
+		entry.ok = r.OK
 	case *op.SnapshotResult:
-		e.ok, e.extra = r.OK, r.Number
+		entry.ok, entry.extra = r.OK, r.Number
 	case *op.RenameResult:
-		e.ok = r.OK
+		entry.ok = r.OK
 	case *op.TruncateResult:
-		e.ok = r.Done
-		e.id = uint64(r.File)
-		e.extra = uint64(r.GenStamp)
+		entry.ok = r.Done
+		entry.id = uint64(r.File)
+		entry.extra = uint64(r.GenStamp)
 	case *op.SetAttrResult:
-		e.ok = r.OK
+		entry.ok = r.OK
 	case *op.AddBlockResult:
-		e.extra = uint64(r.Block.ID)
+		entry.extra = uint64(r.Block.ID)
 	case *op.BlockChange:
-		e.id, e.extra = uint64(r.File), uint64(r.Block.ID)
+		entry.id, entry.extra = uint64(r.File), uint64(r.Block.ID)
 	case *protocol.GroupChange:
-		e.extra = uint64(r.Parity.ID)
+		entry.extra = uint64(r.Parity.ID)
 	case dfs.GenStamp:
-		e.extra = uint64(r)
+		entry.extra = uint64(r)
 	}
-	return e
+	return entry
 }

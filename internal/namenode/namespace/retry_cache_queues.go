@@ -64,38 +64,41 @@ func (u *userQueues) nextVictim() uint32 { return u.order[0].first }
 
 // enqueue adds a new entry to its user's queue.
 func (c *retryCache) enqueue(slot uint32) {
-	e := c.entries.At(slot)
-	u := &c.levels[e.level()]
-	q := u.byUser[e.user()]
-	if q == nil {
-		if u.byUser == nil {
-			u.byUser = map[uint32]*userQueue{}
+	entry := c.entries.At(slot)
+	queues := &c.levels[entry.level()]
+	queue := queues.byUser[entry.user()]
+	if queue == nil {
+		if queues.byUser == nil {
+			queues.byUser = map[uint32]*userQueue{}
 		}
-		q = &userQueue{user: e.user(), firstTime: e.time}
-		u.byUser[q.user] = q
-		heap.Push(&u.order, q)
+		queue = &userQueue{user: entry.user(), firstTime: entry.time}
+		queues.byUser[queue.user] = queue
+		heap.Push(&queues.order, queue)
 	}
-	c.pushBack(&q.retryList, listUser, slot)
-	q.entries++
-	u.entries++
-	heap.Fix(&u.order, q.heapIndex)
+
+	c.pushBack(&queue.retryList, listUser, slot)
+	queue.entries++
+	queues.entries++
+	heap.Fix(&queues.order, queue.heapIndex)
 }
 
 // dequeue removes an entry from its user's queue.
 func (c *retryCache) dequeue(slot uint32) {
-	e := c.entries.At(slot)
-	u := &c.levels[e.level()]
-	q := u.byUser[e.user()]
-	c.unlink(&q.retryList, listUser, slot)
-	q.entries--
-	u.entries--
-	if q.entries == 0 {
-		delete(u.byUser, q.user)
-		heap.Remove(&u.order, q.heapIndex)
+	entry := c.entries.At(slot)
+	queues := &c.levels[entry.level()]
+	queue := queues.byUser[entry.user()]
+
+	c.unlink(&queue.retryList, listUser, slot)
+	queue.entries--
+	queues.entries--
+
+	if queue.entries == 0 {
+		delete(queues.byUser, queue.user)
+		heap.Remove(&queues.order, queue.heapIndex)
 		return
 	}
-	q.firstTime = c.entries.At(q.first).time
-	heap.Fix(&u.order, q.heapIndex)
+	queue.firstTime = c.entries.At(queue.first).time
+	heap.Fix(&queues.order, queue.heapIndex)
 }
 
 // evictionOrder is a heap whose top is the heaviest user, or else the one with the oldest entry.

@@ -47,7 +47,8 @@ func (s *State) validateRollbackOp(snapshot *snapshotEntry) (err error) {
 	s.history.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
 		if s.history.dirHasSnapshots(root) && !s.history.snapshotContainsInode(id, snapshot) {
 			err = snapshotError(
-				"The directory %s has snapshots and did not exist at that restore point. Delete its snapshots first.",
+				"The directory %s has snapshots and did not exist at that restore point. "+
+					"Delete its snapshots first.",
 				s.tree.FullPath(s.tree.SlotByID(id)),
 			)
 		}
@@ -56,6 +57,7 @@ func (s *State) validateRollbackOp(snapshot *snapshotEntry) (err error) {
 	if err != nil {
 		return err
 	}
+
 	return s.validateFileRollback(snapshot)
 }
 
@@ -64,11 +66,14 @@ func (s *State) validateFileRollback(snapshot *snapshotEntry) (err error) {
 	for id := s.tree.NextOpenFile(0); id != 0 && err == nil; id = s.tree.NextOpenFile(id) {
 		err = s.rejectRollbackDuringRecovery(s.tree.SlotByID(id), snapshot)
 	}
+
 	changes := uint64(s.history.snap.versionEnds.Len() + s.tree.NumOpenFiles())
+	counters := s.tree.Counters()
 	switch {
 	case err != nil:
 		return err
-	case s.tree.Counters().NextBlock+changes > inode.MaxBlockID || s.tree.Counters().NextGenStamp+changes > inode.MaxGenStamp ||
+	case counters.NextBlock+changes > inode.MaxBlockID ||
+		counters.NextGenStamp+changes > inode.MaxGenStamp ||
 		!s.tree.HasRoomForInodes(int(changes)):
 		return dfs.Errorf(dfs.Other, "no block ids, generation stamps or inodes are left for a rollback")
 	case s.tree.NumInternedStrings()+int(2*changes) >= inode.StringIDMask:
@@ -82,59 +87,71 @@ func (s *State) validateFileRollback(snapshot *snapshotEntry) (err error) {
 func (s *State) rejectRollbackDuringRecovery(slot uint32, snapshot *snapshotEntry) error {
 	in := s.tree.InodeAt(slot)
 	last := s.tree.LastBlockRef(slot)
-	if last == 0 || s.tree.BlockAt(last).State() >= protocol.BlockCommitted || !s.history.snapshotContainsInode(in.ID(), snapshot) {
+	if last == 0 || s.tree.BlockAt(last).State() >= protocol.BlockCommitted ||
+		!s.history.snapshotContainsInode(in.ID(), snapshot) {
 		return nil
 	}
-	_, copied := s.history.snap.truncateSources.Get(in.ID())
+
+	_, isCopying := s.history.snap.truncateSources.Get(in.ID())
 	shadowID, _ := s.history.snap.shadowFiles.Get(in.ID())
-	if s.history.findFileSharingBlock(in.ID(), s.tree.BlockAt(last).ID()) != 0 || s.tree.BlockAt(last).State() == protocol.BlockUnderRecovery && !copied ||
-		shadowID != 0 && !copied && s.tree.InodeAt(s.tree.SlotByID(shadowID)).HasFlag(inode.FlagOpen) {
+	isShared := s.history.findFileSharingBlock(in.ID(), s.tree.BlockAt(last).ID()) != 0
+	isRecovering := s.tree.BlockAt(last).State() == protocol.BlockUnderRecovery
+	isShadowOpen := shadowID != 0 && s.tree.InodeAt(s.tree.SlotByID(shadowID)).HasFlag(inode.FlagOpen)
+	if isShared || !isCopying && (isRecovering || isShadowOpen) {
 		return &dfs.Error{
 			Kind: dfs.Retriable,
-			Msg:  "The last block of " + s.tree.FullPath(slot) + " is being truncated or recovered. Try again in a few seconds.",
+			Msg: "The last block of " + s.tree.FullPath(slot) +
+				" is being truncated or recovered. Try again in a few seconds.",
 		}
 	}
 	return nil
 }
 
+// run performs the steps that are listed at the top of this file.
 func (r *rollback) run() {
 	var ids []uint64
 	r.s.history.cacheSnapshotSearches(func() { ids = r.inodesChangedSinceRestorePoint() })
 	oldQuotas := r.quotasAtRestorePoint(ids) // before the suspension hides the unchanged ones
-	types := r.s.tree.SuspendStorageTypeQuotas()
+	typeLimits := r.s.tree.SuspendStorageTypeQuotas()
+
 	r.s.history.cacheSnapshotSearches(func() {
 		for _, id := range ids {
-			i := r.s.tree.SlotByID(id)
-			r.s.history.saveInodeVersion(i)
-			if r.s.tree.InodeAt(i).IsFile() {
-				r.s.history.addBlockListToUndoRecord(i)
+			slot := r.s.tree.SlotByID(id)
+			r.s.history.saveInodeVersion(slot)
+			if r.s.tree.InodeAt(slot).IsFile() {
+				r.s.history.addBlockListToUndoRecord(slot)
 			}
 		}
 	})
+
 	var detached []uint64
 	for _, id := range ids {
 		if r.detachIfMoved(id) {
 			detached = append(detached, id)
 		}
 	}
+
 	for _, id := range ids {
-		if i := r.s.tree.SlotByID(id); r.s.tree.InodeAt(i).IsDir() {
-			r.deleteChildrenAddedLater(i)
+		if slot := r.s.tree.SlotByID(id); r.s.tree.InodeAt(slot).IsDir() {
+			r.deleteChildrenAddedLater(slot)
 		}
 	}
+
 	for _, id := range detached {
-		v := r.inodeStateAtRestorePoint(id)
-		i := r.s.tree.SlotByID(id)
-		r.s.tree.AttachInode(i, r.s.tree.SlotByID(v.parent), v.name)
-		r.s.history.recordRenameForSnapshots(i)
+		version := r.inodeStateAtRestorePoint(id)
+		slot := r.s.tree.SlotByID(id)
+		r.s.tree.AttachInode(slot, r.s.tree.SlotByID(version.parent), version.name)
+		r.s.history.recordRenameForSnapshots(slot)
 	}
+
 	for _, id := range ids {
 		r.restoreInode(r.s.tree.SlotByID(id))
 	}
 	r.clearStaleSnapshotState()
-	r.restoreQuotas(oldQuotas, types)
-	r.s.tree.ResumeStorageTypeQuotas(types)
+	r.restoreQuotas(oldQuotas, typeLimits)
+	r.s.tree.ResumeStorageTypeQuotas(typeLimits)
 	r.s.tree.RecordAccessChangeEverywhere()
+
 	r.s.freeDeletedInodes(batchsize.Limit(maxInodesFreedPerOp), r.deleted)
 }
 
@@ -148,6 +165,7 @@ func (r *rollback) inodesChangedSinceRestorePoint() (ids []uint64) {
 		}
 		seen[id] = true
 	}
+
 	r.s.history.snap.versionEnds.Ascend(versionEnd{until: r.target.number}, func(e versionEnd) bool {
 		visit(e.id)
 		return true
@@ -155,6 +173,7 @@ func (r *rollback) inodesChangedSinceRestorePoint() (ids []uint64) {
 	for id := r.s.tree.NextOpenFile(0); id != 0; id = r.s.tree.NextOpenFile(id) {
 		visit(id)
 	}
+
 	slices.Sort(ids)
 	return ids
 }
@@ -168,43 +187,44 @@ func (r *rollback) inodeStateAtRestorePoint(inodeID uint64) *inodeVersion {
 // detachIfMoved detaches an inode from its parent unless it has the same parent and name as at the
 // restore point. It reports whether the inode must be reattached.
 func (r *rollback) detachIfMoved(inodeID uint64) bool {
-	i := r.s.tree.SlotByID(inodeID)
-	in, v := r.s.tree.InodeAt(i), r.inodeStateAtRestorePoint(inodeID)
+	slot := r.s.tree.SlotByID(inodeID)
+	in, version := r.s.tree.InodeAt(slot), r.inodeStateAtRestorePoint(inodeID)
 	switch {
-	case i == inode.RootSlot:
+	case slot == inode.RootSlot:
 		return false
 	case in.HasFlag(inode.FlagDetached):
-		r.s.tree.StopRetainingForSnapshot(i)
+		r.s.tree.StopRetainingForSnapshot(slot)
 		r.s.history.setInodeDeletionTxID(inodeID, 0)
-	case r.s.tree.InodeAt(in.Parent()).ID() == v.parent && string(r.s.tree.NameBytes(in)) == v.name:
+	case r.s.tree.InodeAt(in.Parent()).ID() == version.parent && string(r.s.tree.NameBytes(in)) == version.name:
 		return false
 	default:
-		r.s.tree.DetachInode(i)
+		r.s.tree.DetachInode(slot)
 	}
 	return true
 }
 
 // deleteChildrenAddedLater deletes the children that a directory did not have at the restore point.
 func (r *rollback) deleteChildrenAddedLater(dir uint32) {
-	var list []uint64
-	r.s.tree.ForEachChild(dir, func(i uint32) bool {
-		if !r.wasChildAtRestorePoint(i, dir) {
-			list = append(list, r.s.tree.InodeAt(i).ID())
+	var added []uint64
+	r.s.tree.ForEachChild(dir, func(slot uint32) bool {
+		if !r.wasChildAtRestorePoint(slot, dir) {
+			added = append(added, r.s.tree.InodeAt(slot).ID())
 		}
 		return true
 	})
-	slices.Sort(list)
-	for _, id := range list {
-		switch i := r.s.tree.SlotByID(id); {
+	slices.Sort(added)
+
+	for _, id := range added {
+		switch slot := r.s.tree.SlotByID(id); {
 		case r.s.history.snap.window.startTxID != 0:
 			r.s.history.recordDeleteInHistoryWindow(id)
-			r.s.retainInodeForSnapshots(i, r.deleted)
+			r.s.retainInodeForSnapshots(slot, r.deleted)
 		case r.s.history.isNeededForSnapshotOrRollback(id):
-			r.s.retainInodeForSnapshots(i, r.deleted)
-		case r.s.tree.InodeAt(i).IsDir():
-			r.s.tree.QueueSubtreeForDeletion(i)
+			r.s.retainInodeForSnapshots(slot, r.deleted)
+		case r.s.tree.InodeAt(slot).IsDir():
+			r.s.tree.QueueSubtreeForDeletion(slot)
 		default:
-			r.s.removeFile(i, r.deleted)
+			r.s.removeFile(slot, r.deleted)
 		}
 	}
 }
@@ -213,72 +233,87 @@ func (r *rollback) deleteChildrenAddedLater(dir uint32) {
 // restore point.
 func (r *rollback) wasChildAtRestorePoint(slot, dir uint32) bool {
 	in := r.s.tree.InodeAt(slot)
-	x := r.s.history.inodeAtSnapshot(in.ID(), r.target)
-	if in.ID() >= r.target.nextInodeID || x.version == nil {
+	past := r.s.history.inodeAtSnapshot(in.ID(), r.target)
+	if in.ID() >= r.target.nextInodeID || past.version == nil {
 		return r.s.history.hasSameParentAndNameInSnapshot(slot, r.target)
 	}
-	return x.version.since < r.target.number && x.version.parent == r.s.tree.InodeAt(dir).ID() && x.version.name == string(r.s.tree.NameBytes(in))
+	return past.version.since < r.target.number &&
+		past.version.parent == r.s.tree.InodeAt(dir).ID() &&
+		past.version.name == string(r.s.tree.NameBytes(in))
 }
 
 // restoreInode restores an inode's attributes and blocks.
 func (r *rollback) restoreInode(slot uint32) {
 	// No need to save the inode's state for snapshots; the rollback has done that already.
-	e := r.s.tree.EditInode(slot, inode.Unversioned)
+	editor := r.s.tree.EditInode(slot, inode.Unversioned)
 	id := r.s.tree.InodeAt(slot).ID()
-	v := *r.inodeStateAtRestorePoint(id)
+	version := *r.inodeStateAtRestorePoint(id)
+
 	if r.s.tree.InodeAt(slot).IsFile() {
-		r.restoreBlocks(e)
-		if r.s.tree.InodeAt(slot).PackedBlockSizeAndRedundancy() != v.layout {
+		r.restoreBlocks(editor)
+		if r.s.tree.InodeAt(slot).PackedBlockSizeAndRedundancy() != version.layout {
 			r.result.Files = append(r.result.Files, dfs.InodeID(id))
 		}
 	}
-	e.SetMetadata(inode.Metadata{
-		Mode:       v.mode,
-		Policy:     v.policy,
-		Owner:      v.owner,
-		Group:      v.group,
-		ModTime:    v.modTime,
-		AccessTime: v.accessTime,
-		Layout:     v.layout,
+
+	editor.SetMetadata(inode.Metadata{
+		Mode:       version.mode,
+		Policy:     version.policy,
+		Owner:      version.owner,
+		Group:      version.group,
+		ModTime:    version.modTime,
+		AccessTime: version.accessTime,
+		Layout:     version.layout,
 	})
-	e.PutACL(v.acl)
-	e.PutXAttrs(v.xattrs)
+	editor.PutACL(version.acl)
+	editor.PutXAttrs(version.xattrs)
 }
 
 // restoreBlocks restores a file's block list and closes it. Snapshots keep any dropped blocks.
-func (r *rollback) restoreBlocks(e inode.Editor) {
-	i := e.Slot()
-	r.cancelCopyOnTruncate(e)
-	id := r.s.tree.InodeAt(i).ID()
-	if v, in := r.inodeStateAtRestorePoint(id), r.s.tree.InodeAt(i); !in.HasFlag(inode.FlagOpen) && v.blocks == nil && v.size == in.Size() {
+func (r *rollback) restoreBlocks(file inode.Editor) {
+	slot := file.Slot()
+	r.cancelCopyOnTruncate(file)
+	id := r.s.tree.InodeAt(slot).ID()
+	version, in := r.inodeStateAtRestorePoint(id), r.s.tree.InodeAt(slot)
+	if !in.HasFlag(inode.FlagOpen) && version.blocks == nil && version.size == in.Size() {
 		return
 	}
-	r.s.history.copyBlockListForSnapshots(i)
+
+	r.s.history.copyBlockListForSnapshots(slot)
 	writer, _ := r.s.LookupOpenFile(dfs.InodeID(id))
 	last, _ := r.s.LastBlock(dfs.InodeID(id))
-	if r.s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
-		r.completeBlockIfCommitted(e, r.s.tree.PenultimateBlockRef(i))
-		r.completeBlockIfCommitted(e, r.s.tree.LastBlockRef(i))
-		e.CloseAndRemoveFromLease()
+	if r.s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
+		r.completeBlockIfCommitted(file, r.s.tree.PenultimateBlockRef(slot))
+		r.completeBlockIfCommitted(file, r.s.tree.LastBlockRef(slot))
+		file.CloseAndRemoveFromLease()
 	}
-	blocks := e.UnlinkAllBlocks()
+
+	// Gather all blocks of the file, including the truncated ones in its shadow file.
+	blocks := file.UnlinkAllBlocks()
 	shadowID, hasShadow := r.s.history.snap.shadowFiles.Get(id)
 	shadowSlot := r.s.tree.SlotByID(shadowID)
 	if hasShadow {
 		r.s.tree.StopRetainingForSnapshot(shadowSlot)
 		blocks = append(blocks, r.s.tree.EditInode(shadowSlot, inode.Unversioned).UnlinkAllBlocks()...)
 	}
-	blocks = r.s.freeUnreferencedBlocks(id, r.restoreSavedBlockList(e, r.inodeStateAtRestorePoint(id), blocks), r.deleted)
-	e.InlineSingleBlock()
+
+	// Link the blocks of the restore point. Of the others, keep those that snapshots need.
+	// The version is looked up again, because copyBlockListForSnapshots may have replaced it.
+	blocks = r.restoreSavedBlockList(file, r.inodeStateAtRestorePoint(id), blocks)
+	blocks = r.s.freeUnreferencedBlocks(id, blocks, r.deleted)
+	file.InlineSingleBlock()
+
 	if !hasShadow && len(blocks) > 0 {
-		shadowSlot = r.s.history.createInodeForTruncatedBlocks(i)
+		shadowSlot = r.s.history.createInodeForTruncatedBlocks(slot)
 	}
 	if shadowSlot != 0 {
 		r.s.linkBlocksIntoHiddenInode(id, shadowSlot, blocks)
 	}
+
 	// The file's truncated blocks are kept in a hidden file for snapshots. If that file is open,
 	// its last block is incomplete and needs lease recovery.
-	if shadowID, ok := r.s.history.snap.shadowFiles.Get(id); ok && r.s.tree.InodeAt(shadowSlot).HasFlag(inode.FlagOpen) {
+	shadowID, hasShadow = r.s.history.snap.shadowFiles.Get(id)
+	if hasShadow && r.s.tree.InodeAt(shadowSlot).HasFlag(inode.FlagOpen) {
 		r.deleted.Files = append(r.deleted.Files, dfs.InodeID(shadowID))
 		moved := r.s.tree.BlockAt(r.s.tree.LastBlockRef(shadowSlot)).PublicID()
 		if moved == last.ID && r.s.FeatureLevel() >= feature.ClosedLengths {
@@ -289,96 +324,116 @@ func (r *rollback) restoreBlocks(e inode.Editor) {
 	}
 }
 
-func (r *rollback) completeBlockIfCommitted(e inode.Editor, ref uint32) {
+func (r *rollback) completeBlockIfCommitted(file inode.Editor, ref uint32) {
 	if ref != 0 && r.s.tree.BlockAt(ref).State() == protocol.BlockCommitted {
-		e.CompleteBlock(ref)
+		file.CompleteBlock(ref)
 		r.result.Completed = append(r.result.Completed, r.s.tree.BlockAt(ref).ToDFSBlock())
 	}
 }
 
-// restoreSavedBlockList resets a file's block list to that of v, its state at the restore point,
-// and returns the blockRefs that the file no longer uses. If the last block has grown or is
+// restoreSavedBlockList resets a file's block list to that of version, its state at the restore
+// point, and returns the blockRefs that the file no longer uses. If the last block has grown or is
 // incomplete, DataNodes copy its old contents into a new block.
-func (r *rollback) restoreSavedBlockList(e inode.Editor, v *inodeVersion, blockRefs []uint32) []uint32 {
-	i := e.Slot()
-	file, remaining := r.s.tree.InodeAt(i).ID(), v.size
+func (r *rollback) restoreSavedBlockList(
+	editor inode.Editor,
+	version *inodeVersion,
+	blockRefs []uint32,
+) []uint32 {
+	slot := editor.Slot()
+	fileID, remaining := r.s.tree.InodeAt(slot).ID(), version.size
 	linked := map[uint32]bool{}
-	isOwnBlock := func(k uint32) bool { return k&inode.InlineRefBit == 0 && slices.Contains(blockRefs, k) }
-	for _, id := range v.blocks {
-		k := r.s.tree.BlockRefByInternalID(id)
-		have := *r.s.tree.BlockAt(k)
+	isOwnBlock := func(ref uint32) bool {
+		return ref&inode.InlineRefBit == 0 && slices.Contains(blockRefs, ref)
+	}
+
+	for _, blockID := range version.blocks {
+		ref := r.s.tree.BlockRefByInternalID(blockID)
+		block := *r.s.tree.BlockAt(ref)
+
 		// Drop an uncommitted striped block group, because DataNodes cannot copy part of one. A
 		// restore point contains such a block group only after a block recovery.
-		if striped := have.PublicID().IsStriped(); striped && have.State() < protocol.BlockCommitted {
+		striped := block.PublicID().IsStriped()
+		if striped && block.State() < protocol.BlockCommitted {
 			break
-		} else if !striped && (have.Size() > remaining || have.State() < protocol.BlockCommitted) {
+		}
+
+		if !striped && (block.Size() > remaining || block.State() < protocol.BlockCommitted) {
 			if remaining == 0 {
 				break // only saveOpenBlock lists a block beyond the file's length
 			}
-			r.s.history.setCopyOnTruncateSource(file, id)
-			copyBlock := dfs.Block{ID: r.s.tree.NewContiguousBlockID(), GenStamp: r.s.tree.NewGenStamp(), Length: remaining}
-			e.OpenForWriting(RecoveryHolder, "", v.size+1|inode.KeepModTimeBit)
-			e.AppendBlock(copyBlock, protocol.BlockUnderRecovery)
+			r.s.history.setCopyOnTruncateSource(fileID, blockID)
+			copyBlock := dfs.Block{
+				ID:       r.s.tree.NewContiguousBlockID(),
+				GenStamp: r.s.tree.NewGenStamp(),
+				Length:   remaining,
+			}
+			editor.OpenForWriting(RecoveryHolder, "", version.size+1|inode.KeepModTimeBit)
+			editor.AppendBlock(copyBlock, protocol.BlockUnderRecovery)
 			r.result.Copies = append(r.result.Copies, copyBlock)
 			break
 		}
-		remaining -= have.Size()
-		if !isOwnBlock(k) {
-			k = r.returnBlockToFormerFile(i, id)
+
+		remaining -= block.Size()
+		if !isOwnBlock(ref) {
+			ref = r.returnBlockToFormerFile(slot, blockID)
 		}
-		e.LinkBlocks(k)
-		linked[k] = true
+		editor.LinkBlocks(ref)
+		linked[ref] = true
 	}
-	return slices.DeleteFunc(blockRefs, func(k uint32) bool { return linked[k] })
+	return slices.DeleteFunc(blockRefs, func(ref uint32) bool { return linked[ref] })
 }
 
 // cancelCopyOnTruncate aborts a pending truncate that is copying a file's last block. The file's
 // states in snapshots then refer to the original block instead of the unfinished copy.
-func (r *rollback) cancelCopyOnTruncate(e inode.Editor) {
-	i := e.Slot()
-	id := r.s.tree.InodeAt(i).ID()
+func (r *rollback) cancelCopyOnTruncate(file inode.Editor) {
+	slot := file.Slot()
+	id := r.s.tree.InodeAt(slot).ID()
 	source, ok := r.s.history.snap.truncateSources.Get(id)
 	if !ok {
 		return
 	}
-	r.s.history.copyBlockListForSnapshots(i)
-	copyID := r.s.tree.BlockAt(r.s.tree.LastBlockRef(i)).ID()
-	list, _ := r.s.history.snap.versions.Get(id)
-	next := slices.Clone(list)
-	for k := range next {
-		if n := len(next[k].blocks); n > 0 && next[k].blocks[n-1] == copyID {
-			next[k].blocks = append(slices.Clone(next[k].blocks[:n-1]), source)
+
+	r.s.history.copyBlockListForSnapshots(slot)
+	copyID := r.s.tree.BlockAt(r.s.tree.LastBlockRef(slot)).ID()
+	versions, _ := r.s.history.snap.versions.Get(id)
+	updated := slices.Clone(versions)
+	for i := range updated {
+		if n := len(updated[i].blocks); n > 0 && updated[i].blocks[n-1] == copyID {
+			updated[i].blocks = append(slices.Clone(updated[i].blocks[:n-1]), source)
 		}
 	}
-	r.s.history.setInodeVersions(id, next)
+	r.s.history.setInodeVersions(id, updated)
+
 	r.s.history.setCopyOnTruncateSource(id, 0)
-	r.s.dropLastBlock(e, r.deleted)
+	r.s.dropLastBlock(file, r.deleted)
 }
 
 // clearStaleSnapshotState removes the snapshot records that a rollback has made obsolete: pending
 // cleanups of deleted directories that now exist again, and entries of snapshottable directories
 // that no longer exist.
 func (r *rollback) clearStaleSnapshotState() {
-	var list []uint64
+	var stale []uint64
 	r.s.history.snap.pruning.Scan(func(id uint64, _ string) bool {
 		if r.s.tree.LookupLiveInode(dfs.InodeID(id)) != 0 {
-			list = append(list, id)
+			stale = append(stale, id)
 		}
 		return true
 	})
-	for _, id := range list {
+	for _, id := range stale {
 		r.s.history.setDeletedDirCleanupCursor(id, "", false)
 	}
-	list = nil
+
+	stale = nil
 	r.s.history.snap.dirs.Scan(func(id uint64, _ snapshottableDir) bool {
 		if r.s.tree.LookupLiveInode(dfs.InodeID(id)) == 0 {
-			list = append(list, id)
+			stale = append(stale, id)
 		}
 		return true
 	})
-	for _, id := range list {
+	for _, id := range stale {
 		r.s.history.setSnapshottableDir(id, snapshottableDir{})
 	}
+
 	// The rollback may have moved directories, so recount the snapshottable directories in each
 	// subtree.
 	clear(r.s.history.snap.subtreeCounts)

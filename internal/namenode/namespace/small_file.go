@@ -11,12 +11,13 @@ import (
 )
 
 func (s *State) reserveBlocks(o *op.ReserveBlocks) (any, error) {
-	c := s.tree.Counters()
-	endBlock, endStamp := c.NextBlock+uint64(o.Count), c.NextGenStamp+uint64(o.Count)
+	counters := s.tree.Counters()
+	endBlock, endStamp := counters.NextBlock+uint64(o.Count), counters.NextGenStamp+uint64(o.Count)
 	if endBlock > inode.MaxBlockID || endStamp > inode.MaxGenStamp {
 		return nil, dfs.Errorf(dfs.Other, "block ids or generation stamps are exhausted")
 	}
-	first := dfs.Block{ID: dfs.BlockID(c.NextBlock), GenStamp: dfs.GenStamp(c.NextGenStamp)}
+
+	first := dfs.Block{ID: dfs.BlockID(counters.NextBlock), GenStamp: dfs.GenStamp(counters.NextGenStamp)}
 	if o.Count > 0 {
 		s.setNumericSetting(s.epochs.current.formatSpareKey("first"), uint64(first.ID))
 		s.setNumericSetting(s.epochs.current.formatSpareKey("end"), endBlock)
@@ -35,12 +36,13 @@ func (e *Epoch) formatSpareKey(name string) string {
 // If the end of that epoch's log is lost, the block may belong to a lost file. If unused is set, the
 // ID is also above all that the log has assigned to small files, so it is not that of a deleted one.
 func (s *State) WasSpareAtEndOfEpoch(id dfs.BlockID) (spare, unused bool) {
-	e := s.epochs.findEpochOfIssuedID(uint64(id), firstBlockIDOfEpoch)
-	if e == nil || e.EndBlock == 0 {
+	epoch := s.epochs.findEpochOfIssuedID(uint64(id), firstBlockIDOfEpoch)
+	if epoch == nil || epoch.EndBlock == 0 {
 		return false, false
 	}
+
 	read := func(name string) dfs.BlockID {
-		return dfs.BlockID(s.numericSetting(e.formatSpareKey(name)))
+		return dfs.BlockID(s.numericSetting(epoch.formatSpareKey(name)))
 	}
 	spare = read("first") <= id && id < read("end")
 	return spare, spare && id > read("used")
@@ -49,7 +51,7 @@ func (s *State) WasSpareAtEndOfEpoch(id dfs.BlockID) (spare, unused bool) {
 // PrecheckCreateWithBlock is like Precheck, but also checks that the file may have a block of the
 // given length. As for AddBlock, the quotas must have room for a full block.
 func (s *State) PrecheckCreateWithBlock(o *op.Create, length int64) error {
-	d, err := s.validateCreateOp(o)
+	plan, err := s.validateCreateOp(o)
 	if err != nil {
 		return err
 	}
@@ -65,9 +67,9 @@ func (s *State) PrecheckCreateWithBlock(o *op.Create, length int64) error {
 	}
 
 	delta := inode.QuotaDelta{DS: o.BlockSize * int64(o.Replication)}
-	policy := cmp.Or(o.Policy, s.tree.InheritedStoragePolicy(d.dir))
+	policy := cmp.Or(o.Policy, s.tree.InheritedStoragePolicy(plan.dir))
 	inode.AddFileStorageTypeUsage(&delta.Types, policy, o.BlockSize, o.Replication)
-	return s.tree.VerifyQuota(d.dir, delta, 0)
+	return s.tree.VerifyQuota(plan.dir, delta, 0)
 }
 
 // validateCreateClosedOp rejects a block of an earlier epoch, because a NameNode that has become
@@ -92,14 +94,14 @@ func (s *State) createClosed(o *op.CreateClosed) (any, error) {
 		return nil, err
 	}
 
-	r := result.(*op.CreateResult)
-	file := s.tree.EditInode(s.tree.LookupLiveInode(r.Status.ID), inode.WriterUpdate)
+	created := result.(*op.CreateResult)
+	file := s.tree.EditInode(s.tree.LookupLiveInode(created.Status.ID), inode.WriterUpdate)
 	file.AppendBlock(o.Block, protocol.BlockCompleted)
 	s.completeBlocksAndClose(file, o.Time)
-	r.Status = s.fileStatus(file.Slot())
+	created.Status = s.fileStatus(file.Slot())
 
 	if key := s.epochs.current.formatSpareKey("used"); uint64(o.Block.ID) > s.numericSetting(key) {
 		s.setNumericSetting(key, uint64(o.Block.ID))
 	}
-	return r, nil
+	return created, nil
 }

@@ -57,31 +57,51 @@ type inodeDiff struct {
 
 // SnapshotDiff returns the differences under dir between two snapshots; "" means the current state.
 // dir may be a descendant of the snapshottable directory.
-func (s *State) SnapshotDiff(dir dfs.InodeID, from, to string, pause Pause) (*protocol.SnapshotDiff, error) {
+func (s *State) SnapshotDiff(
+	dir dfs.InodeID,
+	from, to string,
+	pause Pause,
+) (*protocol.SnapshotDiff, error) {
 	path, _ := s.Path(dir)
 	root := s.findSnapshottableAncestor(dir)
 	if root == 0 {
 		return nil, snapshotError("The path %s is neither snapshottable nor under a snapshot root!", path)
 	}
+
 	var ends [2]*snapshotEntry
-	for k, name := range []string{from, to} {
+	for i, name := range []string{from, to} {
 		if name == "" {
 			continue
 		}
-		ends[k] = s.history.snapshotByName(s.tree.InodeAt(root).ID(), name)
-		if ends[k] == nil {
-			return nil, snapshotError("Cannot find the snapshot of directory %s with name %s", s.tree.FullPath(root), name)
+		ends[i] = s.history.snapshotByName(s.tree.InodeAt(root).ID(), name)
+		if ends[i] == nil {
+			return nil, snapshotError("Cannot find the snapshot of directory %s with name %s",
+				s.tree.FullPath(root), name)
 		}
 	}
-	d := snapshotDiffer{s: s, dir: uint64(dir), earlier: ends[0], later: ends[1], quotas: true, pause: pause}
-	r := &protocol.SnapshotDiff{Root: s.tree.FullPath(root), From: from, To: to, Reversed: snapshotSortKey(d.earlier) > snapshotSortKey(d.later)}
-	if r.Reversed {
-		d.earlier, d.later = d.later, d.earlier
+
+	differ := snapshotDiffer{
+		s:       s,
+		dir:     uint64(dir),
+		earlier: ends[0],
+		later:   ends[1],
+		quotas:  true,
+		pause:   pause,
 	}
-	if d.earlier != nil && d.earlier != d.later {
-		r.Changes = d.computeChanges()
+	diff := &protocol.SnapshotDiff{
+		Root:     s.tree.FullPath(root),
+		From:     from,
+		To:       to,
+		Reversed: snapshotSortKey(differ.earlier) > snapshotSortKey(differ.later),
 	}
-	return r, d.err
+
+	if diff.Reversed {
+		differ.earlier, differ.later = differ.later, differ.earlier
+	}
+	if differ.earlier != nil && differ.earlier != differ.later {
+		diff.Changes = differ.computeChanges()
+	}
+	return diff, differ.err
 }
 
 // findSnapshottableAncestor returns the slot of dir or its nearest snapshottable ancestor, or 0.
@@ -96,11 +116,11 @@ func (s *State) findSnapshottableAncestor(dir dfs.InodeID) uint32 {
 // InodeIDInSnapshot returns the ID that addresses dir in a snapshot of its nearest snapshottable
 // ancestor, or 0 if there is no such snapshot or it is older than dir.
 func (s *State) InodeIDInSnapshot(dir dfs.InodeID, snapshot string) dfs.InodeID {
-	m := s.history.snapshotByName(s.tree.InodeAt(s.findSnapshottableAncestor(dir)).ID(), snapshot)
-	if m == nil || uint64(dir) >= m.nextInodeID {
+	entry := s.history.snapshotByName(s.tree.InodeAt(s.findSnapshottableAncestor(dir)).ID(), snapshot)
+	if entry == nil || uint64(dir) >= entry.nextInodeID {
 		return 0
 	}
-	return snapshotInodeID(m.idPrefix, uint64(dir))
+	return snapshotInodeID(entry.idPrefix, uint64(dir))
 }
 
 func snapshotSortKey(snapshot *snapshotEntry) uint64 {
@@ -111,46 +131,51 @@ func snapshotSortKey(snapshot *snapshotEntry) uint64 {
 }
 
 // computeChanges returns the diff, unless it sets d.err.
-func (d *snapshotDiffer) computeChanges() (list []dfs.SnapshotChange) {
+func (d *snapshotDiffer) computeChanges() (changes []dfs.SnapshotChange) {
 	seen := map[uint64]bool{}
 	d.outside = map[uint64]bool{}
-	var all []*inodeDiff
+	var diffs []*inodeDiff
+
 	// The deletion of another snapshot moves saved states to earlier ones, so scan backwards.
-	for at := (versionEnd{until: snapshotSortKey(d.later)}); d.spend(dirVisitCost); at.id-- {
+	for cursor := (versionEnd{until: snapshotSortKey(d.later)}); d.spend(dirVisitCost); cursor.id-- {
 		var ok bool
-		if at, ok = d.s.history.snap.versionEnds.Floor(at); !ok || at.until < d.earlier.number {
+		cursor, ok = d.s.history.snap.versionEnds.Floor(cursor)
+		if !ok || cursor.until < d.earlier.number {
 			break
 		}
-		if !seen[at.id] {
-			seen[at.id] = true
-			if x, ok := d.diffInode(at.id); ok {
-				all = append(all, &x)
+		if !seen[cursor.id] {
+			seen[cursor.id] = true
+			if diff, ok := d.diffInode(cursor.id); ok {
+				diffs = append(diffs, &diff)
 			}
 		}
 	}
-	d.yield(func() { list = d.sortChanges(all) })
-	return list
+
+	d.yield(func() { changes = d.sortChanges(diffs) })
+	return changes
 }
 
 // sortChanges sorts as HDFS does: by path, or by depth and then path in a diff against the current
 // tree.
-func (d *snapshotDiffer) sortChanges(all []*inodeDiff) []dfs.SnapshotChange {
-	slices.SortFunc(all, func(a, b *inodeDiff) int {
+func (d *snapshotDiffer) sortChanges(diffs []*inodeDiff) []dfs.SnapshotChange {
+	slices.SortFunc(diffs, func(a, b *inodeDiff) int {
 		if n := len(a.sortKey) - len(b.sortKey); n != 0 && d.later == nil {
 			return n
 		}
 		return slices.CompareFunc(a.sortKey, b.sortKey, inode.CompareFileNames)
 	})
+
 	var parts [][]dfs.SnapshotChange
-	for _, x := range all {
-		parts = append(parts, x.changes...)
+	for _, diff := range diffs {
+		parts = append(parts, diff.changes...)
 	}
 	return slices.Concat(parts...)
 }
 
 // spend counts compared inodes, pauses after each batch, and reports whether the diff can go on.
 func (d *snapshotDiffer) spend(inodes int) bool {
-	if d.work += inodes; d.work >= batchsize.Limit(diffBatchSize) {
+	d.work += inodes
+	if d.work >= batchsize.Limit(diffBatchSize) {
 		d.work = 0
 		d.yield(nil)
 	}
@@ -177,12 +202,14 @@ func (d *snapshotDiffer) yield(work func()) {
 	case work != nil:
 		work()
 	}
-	for _, m := range []*snapshotEntry{d.earlier, d.later} {
-		if m == nil {
+
+	for _, snapshot := range []*snapshotEntry{d.earlier, d.later} {
+		if snapshot == nil {
 			continue
 		}
-		if now, ok := d.s.history.snap.snapshots.Get(m.number); !ok || now.deleted && !m.deleted {
-			d.err = snapshotError("The snapshot %s was deleted while its diff was computed", m.name)
+		current, ok := d.s.history.snap.snapshots.Get(snapshot.number)
+		if !ok || current.deleted && !snapshot.deleted {
+			d.err = snapshotError("The snapshot %s was deleted while its diff was computed", snapshot.name)
 		}
 	}
 }
@@ -199,23 +226,29 @@ func (d *snapshotDiffer) inodeAsOfSnapshot(inodeID uint64, m *snapshotEntry) (n 
 
 // relativePathInSnapshot returns an inode's path in a snapshot, relative to the directory being
 // compared. ok is false if the inode is not under that directory.
-func (d *snapshotDiffer) relativePathInSnapshot(inodeID uint64, snapshot *snapshotEntry) (names []string, ok bool) {
+func (d *snapshotDiffer) relativePathInSnapshot(
+	inodeID uint64,
+	snapshot *snapshotEntry,
+) (names []string, ok bool) {
 	if d.err != nil {
 		return nil, false
 	}
+
 	d.climbed = d.climbed[:0]
 	size := 0
 	for inodeID != d.dir && inodeID != 0 && (snapshot != d.earlier || !d.outside[inodeID]) {
 		parent, name := d.locateInSnapshot(inodeID, snapshot)
 		d.climbed = append(d.climbed, namedChild{name, inodeID})
-		inodeID, size = parent, size+pathComponentSize+len(name)
+		inodeID = parent
+		size += pathComponentSize + len(name)
 	}
 	d.work += len(d.climbed) / minCachedClimb
+
 	// Changes in other directories must neither cost a long climb each, nor count against the limit.
 	if inodeID != d.dir && snapshot == d.earlier {
 		if len(d.climbed) >= batchsize.Limit(minCachedClimb) {
-			for _, c := range d.climbed {
-				d.outside[c.id] = true
+			for _, step := range d.climbed {
+				d.outside[step.id] = true
 			}
 		}
 		return nil, false
@@ -223,28 +256,33 @@ func (d *snapshotDiffer) relativePathInSnapshot(inodeID uint64, snapshot *snapsh
 	if !d.chargePath(size) || inodeID != d.dir {
 		return nil, false
 	}
+
 	names = make([]string, 0, len(d.climbed))
-	for _, c := range slices.Backward(d.climbed) {
-		names = append(names, strings.Clone(c.name))
+	for _, step := range slices.Backward(d.climbed) {
+		names = append(names, strings.Clone(step.name))
 	}
 	return names, true
 }
 
 // locateInSnapshot returns an inode's parent and name in a snapshot, or the current ones if that is
 // nil. The parent is 0 if there is none. The name is valid only until the next pause.
-func (d *snapshotDiffer) locateInSnapshot(inodeID uint64, snapshot *snapshotEntry) (parent uint64, name string) {
+func (d *snapshotDiffer) locateInSnapshot(
+	inodeID uint64,
+	snapshot *snapshotEntry,
+) (parent uint64, name string) {
 	if snapshot != nil {
 		if inodeID >= snapshot.nextInodeID {
 			return 0, ""
 		}
-		v := d.s.history.inodeAtSnapshot(inodeID, snapshot).version
-		if v != nil && v.since < snapshot.number {
-			return v.parent, v.name
+		version := d.s.history.inodeAtSnapshot(inodeID, snapshot).version
+		if version != nil && version.since < snapshot.number {
+			return version.parent, version.name
 		}
-		if since, _ := d.s.history.snap.moved.Get(inodeID); v != nil || since >= snapshot.number {
+		if since, _ := d.s.history.snap.moved.Get(inodeID); version != nil || since >= snapshot.number {
 			return 0, ""
 		}
 	}
+
 	in := d.s.tree.InodeAt(d.s.tree.SlotByID(inodeID))
 	if in.HasFlag(inode.FlagDetached) {
 		return 0, ""
@@ -253,44 +291,57 @@ func (d *snapshotDiffer) locateInSnapshot(inodeID uint64, snapshot *snapshotEntr
 }
 
 // diffInode returns an inode's changes, or false if it is unchanged or not in both snapshots.
-func (d *snapshotDiffer) diffInode(inodeID uint64) (x inodeDiff, ok bool) {
+func (d *snapshotDiffer) diffInode(inodeID uint64) (diff inodeDiff, ok bool) {
 	var inLater bool
-	x.path, ok = d.relativePathInSnapshot(inodeID, d.earlier)
+	diff.path, ok = d.relativePathInSnapshot(inodeID, d.earlier)
 	if ok {
-		x.sortKey, inLater = d.relativePathInSnapshot(inodeID, d.later)
+		diff.sortKey, inLater = d.relativePathInSnapshot(inodeID, d.later)
 	}
 	if d.later != nil {
-		x.sortKey = x.path
+		diff.sortKey = diff.path
 	}
 	if !inLater {
-		return x, false
+		return diff, false
 	}
-	a, b := d.inodeAsOfSnapshot(inodeID, d.earlier), d.inodeAsOfSnapshot(inodeID, d.later)
-	same := a.Mode == b.Mode && a.Owner == b.Owner && a.Group == b.Group && a.Policy == b.Policy && a.Replication == b.Replication &&
-		a.BlockSize == b.BlockSize && a.Length == b.Length &&
-		slices.Equal(d.s.ACL(a.ID), d.s.ACL(b.ID)) && inode.HashXAttrs(d.s.XAttrs(a.ID)) == inode.HashXAttrs(d.s.XAttrs(b.ID))
-	own := dfs.SnapshotChange{Kind: dfs.SnapshotModified, Path: strings.Join(x.path, "/"), ID: dfs.InodeID(inodeID)}
+
+	before, after := d.inodeAsOfSnapshot(inodeID, d.earlier), d.inodeAsOfSnapshot(inodeID, d.later)
+	same := before.Mode == after.Mode && before.Owner == after.Owner && before.Group == after.Group &&
+		before.Policy == after.Policy && before.Replication == after.Replication &&
+		before.BlockSize == after.BlockSize && before.Length == after.Length &&
+		slices.Equal(d.s.ACL(before.ID), d.s.ACL(after.ID)) &&
+		inode.HashXAttrs(d.s.XAttrs(before.ID)) == inode.HashXAttrs(d.s.XAttrs(after.ID))
+
+	own := dfs.SnapshotChange{
+		Kind: dfs.SnapshotModified,
+		Path: strings.Join(diff.path, "/"),
+		ID:   dfs.InodeID(inodeID),
+	}
 	var children [][]dfs.SnapshotChange
-	if a.IsDir() {
-		same = same && (!d.quotas || d.s.history.quotasAtSnapshot(inodeID, d.earlier) == d.s.history.quotasAtSnapshot(inodeID, d.later))
+	if before.IsDir() {
+		if same && d.quotas {
+			t := &d.s.history
+			same = t.quotasAtSnapshot(inodeID, d.earlier) == t.quotasAtSnapshot(inodeID, d.later)
+		}
 		own.Dir = own.ID
-		children = d.diffChildren(inodeID, x.path)
+		children = d.diffChildren(inodeID, diff.path)
 	}
-	x.changes = append([][]dfs.SnapshotChange{{own}}, children...)
-	return x, !same || len(children) > 0
+
+	diff.changes = append([][]dfs.SnapshotChange{{own}}, children...)
+	return diff, !same || len(children) > 0
 }
 
 // diffChildren lists a directory's created children, then its deleted and renamed ones, in parts.
 // A rename is listed only under the old parent; the new parent gets an empty part.
 func (d *snapshotDiffer) diffChildren(inodeID uint64, path []string) [][]dfs.SnapshotChange {
 	var created, removed [][]dfs.SnapshotChange
-	for r := (childRange{more: true}); r.more && d.spend(len(r.live)+len(r.former)); {
+	for page := (childRange{more: true}); page.more && d.spend(len(page.live)+len(page.former)); {
 		dir := snapshotInode{id: inodeID, slot: d.s.tree.SlotByID(inodeID)}
 		if dir.slot == 0 {
 			break
 		}
-		r = d.s.history.readChildRange(r.live[:0], dir, r.last, batchsize.Limit(diffBatchSize), true)
-		before, after := d.changedChildren(dir, &r)
+
+		page = d.s.history.readChildRange(page.live[:0], dir, page.last, batchsize.Limit(diffBatchSize), true)
+		before, after := d.changedChildren(dir, &page)
 		if list := childListDifference(after, before); len(list) > 0 {
 			created = append(created, d.describeCreatedChildren(inodeID, path, list))
 		}
@@ -301,25 +352,43 @@ func (d *snapshotDiffer) diffChildren(inodeID uint64, path []string) [][]dfs.Sna
 	return append(created, removed...)
 }
 
-func (d *snapshotDiffer) describeCreatedChildren(dir uint64, path []string, children []namedChild) []dfs.SnapshotChange {
-	list := make([]dfs.SnapshotChange, 0, len(children))
-	for _, c := range children {
-		if !d.oldParentExistsInLaterSnapshot(c.id) {
-			list = append(list, dfs.SnapshotChange{Kind: dfs.SnapshotCreated, Path: d.joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(dir)})
+func (d *snapshotDiffer) describeCreatedChildren(
+	dir uint64,
+	path []string,
+	children []namedChild,
+) []dfs.SnapshotChange {
+	changes := make([]dfs.SnapshotChange, 0, len(children))
+	for _, child := range children {
+		if !d.oldParentExistsInLaterSnapshot(child.id) {
+			changes = append(changes, dfs.SnapshotChange{
+				Kind: dfs.SnapshotCreated,
+				Path: d.joinPath(path, child.name),
+				ID:   dfs.InodeID(child.id),
+				Dir:  dfs.InodeID(dir),
+			})
 		}
 	}
-	return list
+	return changes
 }
 
-func (d *snapshotDiffer) describeRemovedChildren(dir uint64, path []string, children []namedChild) []dfs.SnapshotChange {
-	list := make([]dfs.SnapshotChange, len(children))
-	for i, c := range children {
-		list[i] = dfs.SnapshotChange{Kind: dfs.SnapshotDeleted, Path: d.joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(dir)}
-		if to, renamed := d.relativePathInSnapshot(c.id, d.later); renamed {
-			list[i].Kind, list[i].Target = dfs.SnapshotRenamed, strings.Join(to, "/")
+func (d *snapshotDiffer) describeRemovedChildren(
+	dir uint64,
+	path []string,
+	children []namedChild,
+) []dfs.SnapshotChange {
+	changes := make([]dfs.SnapshotChange, len(children))
+	for i, child := range children {
+		changes[i] = dfs.SnapshotChange{
+			Kind: dfs.SnapshotDeleted,
+			Path: d.joinPath(path, child.name),
+			ID:   dfs.InodeID(child.id),
+			Dir:  dfs.InodeID(dir),
+		}
+		if to, renamed := d.relativePathInSnapshot(child.id, d.later); renamed {
+			changes[i].Kind, changes[i].Target = dfs.SnapshotRenamed, strings.Join(to, "/")
 		}
 	}
-	return list
+	return changes
 }
 
 // oldParentExistsInLaterSnapshot reports whether a renamed inode's old parent is in the later
@@ -345,22 +414,25 @@ func (d *snapshotDiffer) joinPath(path []string, name string) string {
 
 // changedChildren returns the children of a range at the earlier and the later snapshot, in listing
 // order, omitting the unchanged ones.
-func (d *snapshotDiffer) changedChildren(dir snapshotInode, r *childRange) (before, after []namedChild) {
+func (d *snapshotDiffer) changedChildren(dir snapshotInode, page *childRange) (before, after []namedChild) {
 	t := &d.s.history
-	for _, i := range r.live {
-		if !t.hasSameParentAndNameInSnapshot(i, d.earlier) && (d.later == nil || t.hasSameParentAndNameInSnapshot(i, d.later)) {
-			in := t.tree.InodeAt(i)
+	for _, slot := range page.live {
+		if !t.hasSameParentAndNameInSnapshot(slot, d.earlier) &&
+			(d.later == nil || t.hasSameParentAndNameInSnapshot(slot, d.later)) {
+			in := t.tree.InodeAt(slot)
 			after = append(after, namedChild{name: string(t.tree.NameBytes(in)), id: in.ID()})
 		}
 	}
-	for _, l := range r.former {
-		if t.wasFormerChild(l, dir.slot, d.earlier) {
-			before = append(before, namedChild{name: l.name, id: l.id})
+
+	for _, entry := range page.former {
+		if t.wasFormerChild(entry, dir.slot, d.earlier) {
+			before = append(before, namedChild{name: entry.name, id: entry.id})
 		}
-		if d.later != nil && t.wasFormerChild(l, dir.slot, d.later) {
-			after = append(after, namedChild{name: l.name, id: l.id})
+		if d.later != nil && t.wasFormerChild(entry, dir.slot, d.later) {
+			after = append(after, namedChild{name: entry.name, id: entry.id})
 		}
 	}
+
 	slices.SortFunc(after, compareChildNames)
 	return before, after
 }

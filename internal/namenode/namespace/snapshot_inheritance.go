@@ -27,46 +27,50 @@ type inheritanceCache struct {
 const minCachedClimb = 16
 
 // inheritInSnapshot returns the inheritance of an inode in a snapshot.
-func (t *versionedTree) inheritInSnapshot(x snapshotInode) (h inheritance) {
-	c, m := t.snap.inherited, x.snapshot
+func (t *versionedTree) inheritInSnapshot(ino snapshotInode) (inherited inheritance) {
+	cache, snapshot := t.snap.inherited, ino.snapshot
 	t.tree.CacheLock().Lock()
 	defer t.tree.CacheLock().Unlock()
+
+	// Climb to the snapshot's root, or to an ancestor whose inheritance is cached.
 	chain := make([]snapshotInode, 0, minCachedClimb)
 	for {
-		if known, ok := c.byID[x.id]; ok && c.snapshot == m {
-			h = known
+		if known, ok := cache.byID[ino.id]; ok && cache.snapshot == snapshot {
+			inherited = known
 			break
 		}
-		chain = append(chain, x)
-		parent := t.tree.InodeAt(t.tree.InodeAt(x.slot).Parent()).ID()
-		if x.version != nil {
-			parent = x.version.parent
+		chain = append(chain, ino)
+		parent := t.tree.InodeAt(t.tree.InodeAt(ino.slot).Parent()).ID()
+		if ino.version != nil {
+			parent = ino.version.parent
 		}
-		if x.id == m.root || parent == 0 {
-			h.top = x.id
+		if ino.id == snapshot.root || parent == 0 {
+			inherited.top = ino.id
 			break
 		}
-		x = t.inodeAtSnapshot(parent, m)
+		ino = t.inodeAtSnapshot(parent, snapshot)
 	}
+
+	// Descend again, so that the policy of the nearest ancestor prevails.
 	isLong := len(chain) >= batchsize.Limit(minCachedClimb)
-	if isLong && c.snapshot != m {
-		c.snapshot, c.byID = m, map[uint64]inheritance{}
+	if isLong && cache.snapshot != snapshot {
+		cache.snapshot, cache.byID = snapshot, map[uint64]inheritance{}
 	}
-	for _, x := range slices.Backward(chain) {
-		in := t.tree.InodeAt(x.slot)
-		v := inodeVersion{policy: in.StoragePolicy()}
-		if x.version != nil {
-			v = *x.version
+	for _, ino := range slices.Backward(chain) {
+		in := t.tree.InodeAt(ino.slot)
+		version := inodeVersion{policy: in.StoragePolicy()}
+		if ino.version != nil {
+			version = *ino.version
 		} else if in.HasFlag(inode.FlagXAttr) {
-			v.xattrs = t.tree.XAttrs(x.id)
+			version.xattrs = t.tree.XAttrs(ino.id)
 		}
-		h.policy = cmp.Or(v.policy, h.policy)
-		if name := inode.ECPolicyNameInXAttrs(v.xattrs); name != nil {
-			h.ecPolicy = name
+		inherited.policy = cmp.Or(version.policy, inherited.policy)
+		if name := inode.ECPolicyNameInXAttrs(version.xattrs); name != nil {
+			inherited.ecPolicy = name
 		}
 		if isLong && in.IsDir() {
-			c.byID[x.id] = h
+			cache.byID[ino.id] = inherited
 		}
 	}
-	return h
+	return inherited
 }

@@ -12,21 +12,23 @@ import (
 
 // validateSnapshotOp validates a snapshot op and returns the directory and the snapshot that it
 // refers to. Its error messages match those of HDFS.
-func (s *State) validateSnapshotOp(o *op.DirSnapshot) (dir uint32, m *snapshotEntry, err error) {
+func (s *State) validateSnapshotOp(o *op.DirSnapshot) (dir uint32, snapshot *snapshotEntry, err error) {
 	if dir, err = s.resolveIfStillAuthorized(o.Dir, o.Auth); err != nil {
 		return 0, nil, err
 	}
 	if o.Flags&op.SnapshotPoint != 0 {
-		m, err = s.validateRestorePointOp(o)
-		return dir, m, err
+		snapshot, err = s.validateRestorePointOp(o)
+		return dir, snapshot, err
 	}
+
 	path := s.tree.FullPath(dir)
 	if !s.tree.InodeAt(dir).IsDir() {
 		return 0, nil, &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
 	}
+
 	id := uint64(o.Dir)
 	root, _ := s.history.snap.dirs.Get(id)
-	m = s.history.snapshotByName(id, o.Name)
+	snapshot = s.history.snapshotByName(id, o.Name)
 	switch o.Action {
 	case op.SnapshotAllow:
 		if o.Flags&op.SnapshotNested == 0 && !root.allowed {
@@ -35,32 +37,38 @@ func (s *State) validateSnapshotOp(o *op.DirSnapshot) (dir uint32, m *snapshotEn
 		return dir, nil, nil
 	case op.SnapshotDisallow:
 		if s.history.dirHasSnapshots(root) {
-			return 0, nil, snapshotError("The directory %s has snapshot(s). Please redo the operation after removing all the snapshots.", path)
+			return 0, nil, snapshotError("The directory %s has snapshot(s). "+
+				"Please redo the operation after removing all the snapshots.", path)
 		}
 		return dir, nil, nil
 	case op.SnapshotCreate, op.SnapshotDelete, op.SnapshotRename:
+		// These actions share the checks below.
 	default:
 		return 0, nil, dfs.Errorf(dfs.IllegalArgument, "unknown snapshot action %d", o.Action)
 	}
+
 	if !root.allowed {
 		return 0, nil, snapshotError("Directory is not a snapshottable directory: %s", path)
 	}
-	return dir, m, s.checkSnapshotOpNames(o, m, path)
+	return dir, snapshot, s.checkSnapshotOpNames(o, snapshot, path)
 }
 
 func (s *State) checkSnapshotOpNames(o *op.DirSnapshot, snapshot *snapshotEntry, path string) error {
 	switch o.Action {
 	case op.SnapshotCreate:
 		if snapshot != nil {
-			return snapshotError("Failed to add snapshot: there is already a snapshot with the same name %q.", o.Name)
+			return snapshotError(
+				"Failed to add snapshot: there is already a snapshot with the same name %q.", o.Name)
 		}
 		if s.history.snap.snapshots.Len() >= maxSnapshotCount {
-			return snapshotError("there are already %d snapshots, and no more are possible", s.history.snap.snapshots.Len())
+			return snapshotError("there are already %d snapshots, and no more are possible",
+				s.history.snap.snapshots.Len())
 		}
 		return s.checkSnapshotName(o.Name)
 	case op.SnapshotDelete:
 		if snapshot == nil {
-			return snapshotError("Cannot delete snapshot %s from path %s: the snapshot does not exist.", o.Name, path)
+			return snapshotError(
+				"Cannot delete snapshot %s from path %s: the snapshot does not exist.", o.Name, path)
 		}
 	case op.SnapshotRename:
 		if snapshot == nil {
@@ -92,6 +100,7 @@ func (s *State) checkRenameWithSnapshots(plan renamePlan) error {
 	if s.history.snap.dirs.Len() == 0 {
 		return nil
 	}
+
 	if err := s.history.checkNoSnapshotsBelow(plan.src); err != nil {
 		return err
 	}
@@ -100,30 +109,36 @@ func (s *State) checkRenameWithSnapshots(plan renamePlan) error {
 			return err
 		}
 	}
+
 	if s.history.snap.subtreeCounts[s.tree.InodeAt(plan.src).ID()].all == 0 {
 		return nil
 	}
-	for up := plan.dir; up != 0; up = s.tree.InodeAt(up).Parent() {
-		if _, ok := s.history.snap.dirs.Get(s.tree.InodeAt(up).ID()); ok && !s.tree.IsAncestorOrSelf(up, plan.src) {
-			return snapshotError("Unable to rename because %s has snapshottable descendant directories and %s is a descent of a snapshottable directory, "+
-				"and HDFS does not support nested snapshottable directory.", s.tree.FullPath(plan.src), s.tree.FullPath(plan.dir))
+	for ancestor := plan.dir; ancestor != 0; ancestor = s.tree.InodeAt(ancestor).Parent() {
+		_, isSnapshottable := s.history.snap.dirs.Get(s.tree.InodeAt(ancestor).ID())
+		if isSnapshottable && !s.tree.IsAncestorOrSelf(ancestor, plan.src) {
+			return snapshotError("Unable to rename because %s has snapshottable descendant directories "+
+				"and %s is a descent of a snapshottable directory, "+
+				"and HDFS does not support nested snapshottable directory.",
+				s.tree.FullPath(plan.src), s.tree.FullPath(plan.dir))
 		}
 	}
 	return nil
 }
 
 func (s *State) applySnapshotOp(o *op.DirSnapshot) (any, error) {
-	dir, m, err := s.validateSnapshotOp(o)
+	dir, snapshot, err := s.validateSnapshotOp(o)
 	if err != nil {
 		return nil, err
 	}
+
 	id := uint64(o.Dir)
 	root, _ := s.history.snap.dirs.Get(id)
-	r := &op.SnapshotResult{DeleteResult: op.DeleteResult{OK: true}}
+	result := &op.SnapshotResult{DeleteResult: op.DeleteResult{OK: true}}
 	if o.Flags&op.SnapshotPoint != 0 {
-		s.applyRestorePointOp(o, m, r)
-		return r, nil
+		s.applyRestorePointOp(o, snapshot, result)
+		return result, nil
 	}
+
 	switch o.Action {
 	case op.SnapshotAllow:
 		s.history.setSnapshottableDir(id, snapshottableDir{allowed: true, snapshots: root.snapshots})
@@ -132,20 +147,26 @@ func (s *State) applySnapshotOp(o *op.DirSnapshot) (any, error) {
 		s.history.setSnapshottableDir(id, snapshottableDir{snapshots: root.snapshots})
 	case op.SnapshotCreate:
 		s.tree.AdvanceModTime(dir, o.Time)
-		m := s.history.createSnapshot(&snapshotEntry{root: id, name: o.Name, time: o.Time, captureOpenFiles: o.Flags&op.SnapshotCaptureOpenFiles != 0})
-		r.Number, r.Name = m.number, m.name
+		created := s.history.createSnapshot(&snapshotEntry{
+			root:             id,
+			name:             o.Name,
+			time:             o.Time,
+			captureOpenFiles: o.Flags&op.SnapshotCaptureOpenFiles != 0,
+		})
+		result.Number, result.Name = created.number, created.name
 	case op.SnapshotDelete:
 		s.tree.AdvanceModTime(dir, o.Time)
-		s.deleteSnapshot(m, r)
+		s.deleteSnapshot(snapshot, result)
 	case op.SnapshotRename:
-		next := *m
-		next.name = string(append([]byte(nil), o.NewName...))
-		s.history.putSnapshot(&next)
+		renamed := *snapshot
+		renamed.name = string(append([]byte(nil), o.NewName...))
+		s.history.putSnapshot(&renamed)
 	}
-	return r, nil
+	return result, nil
 }
 
-func (s *State) deleteSnapshot(snapshot *snapshotEntry, r *op.SnapshotResult) {
+func (s *State) deleteSnapshot(snapshot *snapshotEntry, result *op.SnapshotResult) {
+	// The cleanup of a snapshot from before a rolling upgrade waits for the upgrade's end.
 	if snapshot.pointTxID == 0 && snapshot.number < s.history.upgradePointNumber() {
 		s.history.unlinkSnapshot(snapshot)
 	} else {
@@ -153,40 +174,43 @@ func (s *State) deleteSnapshot(snapshot *snapshotEntry, r *op.SnapshotResult) {
 		next.deleted = true
 		s.history.putSnapshot(&next)
 	}
-	s.freeDeletedInodes(batchsize.Limit(maxInodesFreedPerOp), &r.DeleteResult)
-	r.DedupParityGroups()
+
+	s.freeDeletedInodes(batchsize.Limit(maxInodesFreedPerOp), &result.DeleteResult)
+	result.DedupParityGroups()
 }
 
 // SnapshottableDirs returns the snapshottable directories, sorted by path. If owner is not empty,
 // it returns only that user's.
 func (s *State) SnapshottableDirs(owner string) (list []dfs.SnapshottableDir) {
 	s.history.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
-		i := s.tree.LookupLiveInode(dfs.InodeID(id))
-		if i == 0 || !root.allowed {
+		slot := s.tree.LookupLiveInode(dfs.InodeID(id))
+		if slot == 0 || !root.allowed {
 			return true
 		}
-		st := s.fileStatus(i)
-		if owner != "" && st.Owner != owner {
+		status := s.fileStatus(slot)
+		if owner != "" && status.Owner != owner {
 			return true
 		}
-		d := dfs.SnapshottableDir{Status: st, Snapshots: s.SnapshotCount(dfs.InodeID(id))}
-		if i != inode.RootSlot {
-			d.Parent, d.Status.Name = dfs.SplitPath(s.tree.FullPath(i))
+
+		dir := dfs.SnapshottableDir{Status: status, Snapshots: s.SnapshotCount(dfs.InodeID(id))}
+		if slot != inode.RootSlot {
+			dir.Parent, dir.Status.Name = dfs.SplitPath(s.tree.FullPath(slot))
 		}
-		list = append(list, d)
+		list = append(list, dir)
 		return true
 	})
+
 	slices.SortFunc(list, func(a, b dfs.SnapshottableDir) int { return cmp.Compare(a.Path(), b.Path()) })
 	return list
 }
 
 // Snapshots returns a directory's snapshots, sorted by name.
 func (s *State) Snapshots(dir dfs.InodeID) (list []dfs.DirSnapshot) {
-	var n Inode
-	for _, m := range sortSnapshotsByName(s.history.dirSnapshots(uint64(dir))) {
-		s.fillSnapshotInode(&n, s.history.inodeAtSnapshot(uint64(dir), m))
-		info := dfs.DirSnapshot{Number: m.displayNumber(), Status: s.snapshotFileStatus(&n)}
-		info.Status.Name, info.Status.ID = m.name, dir
+	var attrs Inode
+	for _, snapshot := range sortSnapshotsByName(s.history.dirSnapshots(uint64(dir))) {
+		s.fillSnapshotInode(&attrs, s.history.inodeAtSnapshot(uint64(dir), snapshot))
+		info := dfs.DirSnapshot{Number: snapshot.displayNumber(), Status: s.snapshotFileStatus(&attrs)}
+		info.Status.Name, info.Status.ID = snapshot.name, dir
 		list = append(list, info)
 	}
 	return list

@@ -29,18 +29,20 @@ func (r *rollback) quotasAtRestorePoint(ids []uint64) map[uint64]dirQuotas {
 // to apply.
 func (r *rollback) restoreQuotas(oldQuotas map[uint64]dirQuotas, typeLimits map[uint64]dfs.TypeSpace) {
 	for _, id := range slices.Sorted(maps.Keys(oldQuotas)) {
-		l, current := oldQuotas[id], r.s.history.currentQuotas(id)
-		if t, ok := typeLimits[id]; ok {
-			current.types = t
+		old, current := oldQuotas[id], r.s.history.currentQuotas(id)
+		if suspended, ok := typeLimits[id]; ok {
+			current.types = suspended
 		}
-		if l == current {
+		if old == current {
 			continue
 		}
+
 		r.s.history.saveOldQuotasForSnapshots(id, current)
-		r.s.tree.EditInode(r.s.tree.SlotByID(id), inode.Unversioned).SetQuota(max(l.ns, -1), max(l.ds, -1))
+		dir := r.s.tree.EditInode(r.s.tree.SlotByID(id), inode.Unversioned)
+		dir.SetQuota(max(old.ns, -1), max(old.ds, -1))
 		delete(typeLimits, id)
-		if l.types != inode.NoTypeLimits {
-			typeLimits[id] = l.types
+		if old.types != inode.NoTypeLimits {
+			typeLimits[id] = old.types
 		}
 	}
 }
@@ -53,14 +55,14 @@ type dirQuotas struct {
 
 // currentQuotas returns a directory's current quotas.
 func (t *versionedTree) currentQuotas(inodeID uint64) dirQuotas {
-	l := dirQuotas{-1, -1, inode.NoTypeLimits}
+	quotas := dirQuotas{-1, -1, inode.NoTypeLimits}
 	if q, ok := t.tree.Quota(inodeID); ok {
-		l.ns, l.ds = q.NSLimit, q.DSLimit
+		quotas.ns, quotas.ds = q.NSLimit, q.DSLimit
 	}
 	if q, ok := t.tree.StorageTypeQuota(inodeID); ok {
-		l.types = q.Limit
+		quotas.types = q.Limit
 	}
-	return l
+	return quotas
 }
 
 // saveQuotasBeforeChange saves a directory's current quotas for its snapshots and in the undo
@@ -73,22 +75,24 @@ func (t *versionedTree) saveQuotasBeforeChange(inodeID uint64) {
 // snapshots and in the op's undo record.
 func (t *versionedTree) saveOldQuotasForSnapshots(inodeID uint64, oldQuotas dirQuotas) {
 	if t.snap.window.startTxID != 0 && inodeID < t.undo.nextInodeID {
-		q := op.PreviousQuotas{Inode: inodeID, Limits: [7]int64{oldQuotas.ns, oldQuotas.ds}}
-		copy(q.Limits[2:], oldQuotas.types[:])
-		t.undo.add(&q)
+		previous := op.PreviousQuotas{Inode: inodeID, Limits: [7]int64{oldQuotas.ns, oldQuotas.ds}}
+		copy(previous.Limits[2:], oldQuotas.types[:])
+		t.undo.add(&previous)
 	}
-	list, _ := t.snap.versions.Get(inodeID)
-	if n := len(list); n > 0 && list[n-1].quotas == nil {
+
+	versions, _ := t.snap.versions.Get(inodeID)
+	if n := len(versions); n > 0 && versions[n-1].quotas == nil {
 		t.modifyInodeVersion(inodeID, n-1, func(v *inodeVersion) { v.quotas = &oldQuotas })
 	}
 }
 
-// quotasAtSnapshot returns a directory's quotas as of snapshot m, or the current ones if m is nil.
-// Quotas are saved only when they change, so it uses the first ones saved at or after m.
-func (t *versionedTree) quotasAtSnapshot(inodeID uint64, m *snapshotEntry) dirQuotas {
-	if m != nil {
-		list, _ := t.snap.versions.Get(inodeID)
-		for _, v := range list[versionIndexForSnapshot(list, m.number):] {
+// quotasAtSnapshot returns a directory's quotas as of a snapshot, or the current ones if snapshot
+// is nil. Quotas are saved only when they change, so it uses the first ones saved at or after the
+// snapshot.
+func (t *versionedTree) quotasAtSnapshot(inodeID uint64, snapshot *snapshotEntry) dirQuotas {
+	if snapshot != nil {
+		versions, _ := t.snap.versions.Get(inodeID)
+		for _, v := range versions[versionIndexForSnapshot(versions, snapshot.number):] {
 			if v.quotas != nil {
 				return *v.quotas
 			}
@@ -119,12 +123,16 @@ func (r *VersionQuotaRecord) EncodeOrDecode(c *op.Coder) {
 // loadDirQuotasInSnapshot loads the fsimage record of the quotas that a directory had in a
 // snapshot. The directory's other attributes in that snapshot must be loaded first.
 func (t *versionedTree) loadDirQuotasInSnapshot(r *VersionQuotaRecord) error {
-	list, _ := t.snap.versions.Get(r.Inode)
-	k := versionIndexForSnapshot(list, r.Until)
-	if k == len(list) || list[k].until != r.Until || list[k].quotas != nil {
-		return inode.CorruptImageError("snapshots: quotas of inode %d for snapshot %d, which has no version for them", r.Inode, r.Until)
+	versions, _ := t.snap.versions.Get(r.Inode)
+	i := versionIndexForSnapshot(versions, r.Until)
+	if i == len(versions) || versions[i].until != r.Until || versions[i].quotas != nil {
+		return inode.CorruptImageError(
+			"snapshots: quotas of inode %d for snapshot %d, which has no version for them", r.Inode, r.Until)
 	}
-	t.modifyInodeVersion(r.Inode, k, func(v *inodeVersion) { v.quotas = &dirQuotas{r.NSQuota, r.DSQuota, r.Types} })
+
+	t.modifyInodeVersion(r.Inode, i, func(v *inodeVersion) {
+		v.quotas = &dirQuotas{r.NSQuota, r.DSQuota, r.Types}
+	})
 	return nil
 }
 

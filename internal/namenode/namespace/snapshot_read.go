@@ -22,9 +22,10 @@ import (
 // State.ResolvePath returns such IDs for paths under .snapshot and /.points, and every query by ID
 // accepts them. Ops do not, because snapshots are read-only. Clients see IDs without the prefix.
 const (
-	markBits            = 48
-	snapshotDirIDPrefix = 0xffff                  // high inode ID bits of a .snapshot directory
-	pointsDirIDPrefix   = snapshotDirIDPrefix - 1 // high inode ID bits of /.points, which lists restore points
+	markBits = 48 // the bits of an inode ID below its prefix
+
+	snapshotDirIDPrefix = 0xffff                  // prefix of a .snapshot directory
+	pointsDirIDPrefix   = snapshotDirIDPrefix - 1 // prefix of /.points
 	maxSnapshotCount    = pointsDirIDPrefix - 1   // maximum number of snapshots and restore points
 )
 
@@ -67,41 +68,42 @@ func (t *versionedTree) snapshotsInVirtualDir(ino snapshotInode) []*snapshotEntr
 
 // lookupSnapshotInodeByID looks up an inode in a snapshot by an ID whose high 16 bits select the
 // snapshot. ok is false if it no longer exists.
-func (t *versionedTree) lookupSnapshotInodeByID(id dfs.InodeID) (x snapshotInode, ok bool) {
-	mark := uint16(id >> markBits)
-	x.id = uint64(id.WithoutSnapshot())
-	x.slot = t.tree.SlotByID(x.id)
+func (t *versionedTree) lookupSnapshotInodeByID(id dfs.InodeID) (ino snapshotInode, ok bool) {
+	prefix := uint16(id >> markBits)
+	ino.id = uint64(id.WithoutSnapshot())
+	ino.slot = t.tree.SlotByID(ino.id)
 	if isDotSnapshotDirID(id) {
-		x.virtualDirIDPrefix = mark
-		return x, t.tree.LookupLiveInode(id.WithoutSnapshot()) != 0
+		ino.virtualDirIDPrefix = prefix
+		return ino, t.tree.LookupLiveInode(id.WithoutSnapshot()) != 0
 	}
-	if x.slot == 0 || int(mark) >= len(t.snap.numberByIDPrefix) {
-		return x, false
+
+	if ino.slot == 0 || int(prefix) >= len(t.snap.numberByIDPrefix) {
+		return ino, false
 	}
-	x.snapshot, _ = t.snap.snapshots.Get(t.snap.numberByIDPrefix[mark])
-	if x.snapshot == nil || x.snapshot.deleted {
-		return x, false
+	ino.snapshot, _ = t.snap.snapshots.Get(t.snap.numberByIDPrefix[prefix])
+	if ino.snapshot == nil || ino.snapshot.deleted {
+		return ino, false
 	}
-	return t.inodeAtSnapshot(x.id, x.snapshot), true
+	return t.inodeAtSnapshot(ino.id, ino.snapshot), true
 }
 
 func (t *versionedTree) inodeAtSnapshot(inodeID uint64, snapshot *snapshotEntry) snapshotInode {
-	x := snapshotInode{id: inodeID, slot: t.tree.SlotByID(inodeID), snapshot: snapshot}
-	if t.tree.InodeAt(x.slot).HasFlag(inode.FlagSnapshot) {
-		list, _ := t.snap.versions.Get(inodeID)
-		if k := versionIndexForSnapshot(list, snapshot.number); k < len(list) {
-			x.version = &list[k]
+	ino := snapshotInode{id: inodeID, slot: t.tree.SlotByID(inodeID), snapshot: snapshot}
+	if t.tree.InodeAt(ino.slot).HasFlag(inode.FlagSnapshot) {
+		versions, _ := t.snap.versions.Get(inodeID)
+		if i := versionIndexForSnapshot(versions, snapshot.number); i < len(versions) {
+			ino.version = &versions[i]
 		}
 	}
-	return x
+	return ino
 }
 
 // dirSnapshots returns a directory's snapshots, oldest first.
 func (t *versionedTree) dirSnapshots(inodeID uint64) (list []*snapshotEntry) {
 	root, _ := t.snap.dirs.Get(inodeID)
 	for _, number := range root.snapshots {
-		if m, _ := t.snap.snapshots.Get(number); !m.deleted && m.pointTxID == 0 {
-			list = append(list, m)
+		if snapshot, _ := t.snap.snapshots.Get(number); !snapshot.deleted && snapshot.pointTxID == 0 {
+			list = append(list, snapshot)
 		}
 	}
 	return list
@@ -115,52 +117,60 @@ func sortSnapshotsByName(list []*snapshotEntry) []*snapshotEntry {
 
 // snapshotByName returns the named snapshot of a directory, or nil.
 func (t *versionedTree) snapshotByName(dirID uint64, name string) *snapshotEntry {
-	m, _ := t.snap.snapshots.Get(t.snap.byName[snapshotName{dirID, name}])
-	return m
+	snapshot, _ := t.snap.snapshots.Get(t.snap.byName[snapshotName{dirID, name}])
+	return snapshot
 }
 
-// hasSameParentAndNameInSnapshot reports whether child had its current parent and name in snapshot
-// m.
-func (t *versionedTree) hasSameParentAndNameInSnapshot(child uint32, m *snapshotEntry) bool {
+// hasSameParentAndNameInSnapshot reports whether child had its current parent and name in a
+// snapshot.
+func (t *versionedTree) hasSameParentAndNameInSnapshot(child uint32, snapshot *snapshotEntry) bool {
 	in := t.tree.InodeAt(child)
-	if in.ID() >= m.nextInodeID {
+	if in.ID() >= snapshot.nextInodeID {
 		return false
 	}
 	if !in.HasFlag(inode.FlagSnapshot) {
 		return true
 	}
 	since, _ := t.snap.moved.Get(in.ID())
-	return since < m.number
+	return since < snapshot.number
 }
 
-// wasFormerChild reports whether an inode, since renamed or deleted, was a child of dir in snapshot
-// m.
-func (t *versionedTree) wasFormerChild(l snapshotDirEntry, dir uint32, m *snapshotEntry) bool {
-	if l.id >= m.nextInodeID {
+// wasFormerChild reports whether an inode, since renamed or deleted, was a child of dir in a
+// snapshot.
+func (t *versionedTree) wasFormerChild(entry snapshotDirEntry, dir uint32, snapshot *snapshotEntry) bool {
+	if entry.id >= snapshot.nextInodeID {
 		return false
 	}
-	x := t.inodeAtSnapshot(l.id, m)
-	if x.version == nil || x.version.parent != l.dir || x.version.name != l.name || x.version.since >= m.number {
+
+	child := t.inodeAtSnapshot(entry.id, snapshot)
+	if child.version == nil || child.version.parent != entry.dir || child.version.name != entry.name ||
+		child.version.since >= snapshot.number {
 		return false
 	}
-	in := t.tree.InodeAt(x.slot)
-	return in.Parent() != dir || string(t.tree.NameBytes(in)) != l.name || !t.hasSameParentAndNameInSnapshot(x.slot, m)
+
+	// An inode that is still in the same place is a present child, not a former one.
+	in := t.tree.InodeAt(child.slot)
+	return in.Parent() != dir || string(t.tree.NameBytes(in)) != entry.name ||
+		!t.hasSameParentAndNameInSnapshot(child.slot, snapshot)
 }
 
 // lookupChildInSnapshot returns the ID of the named child of a directory in a snapshot, or 0.
 func (t *versionedTree) lookupChildInSnapshot(dir snapshotInode, name string) uint64 {
-	if i := t.tree.LookupChild(dir.slot, name); i != 0 && t.hasSameParentAndNameInSnapshot(i, dir.snapshot) {
-		return t.tree.InodeAt(i).ID()
+	slot := t.tree.LookupChild(dir.slot, name)
+	if slot != 0 && t.hasSameParentAndNameInSnapshot(slot, dir.snapshot) {
+		return t.tree.InodeAt(slot).ID()
 	}
+
+	// Several inodes may have had this name in turn.
 	for from := (snapshotDirEntry{dir: dir.id, name: name}); ; {
-		l, ok := t.snap.childLinks.Ceiling(from)
-		if !ok || l.dir != dir.id || l.name != name {
+		entry, ok := t.snap.childLinks.Ceiling(from)
+		if !ok || entry.dir != dir.id || entry.name != name {
 			return 0
 		}
-		if t.wasFormerChild(l, dir.slot, dir.snapshot) {
-			return l.id
+		if t.wasFormerChild(entry, dir.slot, dir.snapshot) {
+			return entry.id
 		}
-		from.id = l.id + 1
+		from.id = entry.id + 1
 	}
 }
 
@@ -174,67 +184,78 @@ func compareChildNames(a, b namedChild) int { return inode.CompareFileNames(a.na
 
 // listChildrenInSnapshot returns up to limit children of a directory in a snapshot, in listing
 // order, starting after the given name. more reports that others may follow.
-func (t *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, limit int) (list []namedChild, more bool) {
-	r := childRange{last: after, more: true}
-	for r.more && len(list) < limit {
-		r = t.readChildRange(r.live[:0], dir, r.last, limit, true)
-		list = append(list, t.childrenInSnapshot(dir, &r)...)
+func (t *versionedTree) listChildrenInSnapshot(
+	dir snapshotInode,
+	after string,
+	limit int,
+) (list []namedChild, more bool) {
+	page := childRange{last: after, more: true}
+	for page.more && len(list) < limit {
+		page = t.readChildRange(page.live[:0], dir, page.last, limit, true)
+		list = append(list, t.childrenInSnapshot(dir, &page)...)
 	}
+
 	slices.SortFunc(list, compareChildNames)
-	return list[:min(len(list), limit)], r.more || len(list) > limit
+	return list[:min(len(list), limit)], page.more || len(list) > limit
 }
 
 // storagePolicyInSnapshot returns the storage policy of an inode in a snapshot, which may be
 // inherited.
 func (t *versionedTree) storagePolicyInSnapshot(id dfs.InodeID) uint8 {
-	x, ok := t.lookupSnapshotInodeByID(id)
+	ino, ok := t.lookupSnapshotInodeByID(id)
 	if !ok {
 		return dfs.PolicyUnspecified
 	}
-	if x.snapshot == nil {
-		return t.tree.InheritedStoragePolicy(x.slot)
+	if ino.snapshot == nil {
+		return t.tree.InheritedStoragePolicy(ino.slot)
 	}
-	h := t.inheritInSnapshot(x)
-	if h.policy != dfs.PolicyUnspecified {
-		return h.policy
+
+	inherited := t.inheritInSnapshot(ino)
+	if inherited.policy != dfs.PolicyUnspecified {
+		return inherited.policy
 	}
-	return t.tree.InheritedStoragePolicy(t.tree.InodeAt(t.tree.SlotByID(h.top)).Parent())
+	return t.tree.InheritedStoragePolicy(t.tree.InodeAt(t.tree.SlotByID(inherited.top)).Parent())
 }
 
 // pathInSnapshot returns the path of an inode in a snapshot. It gives up, and returns
 // reservedInodePath, once the path is longer than maxLen.
 func (t *versionedTree) pathInSnapshot(id dfs.InodeID, maxLen int) (string, bool) {
-	x, ok := t.lookupSnapshotInodeByID(id)
+	ino, ok := t.lookupSnapshotInodeByID(id)
 	if !ok {
 		return "", false
 	}
+
+	// Collect the names from the inode up to the snapshot's root.
 	var names []string
-	for x.snapshot != nil && x.id != x.snapshot.root {
-		name := string(t.tree.NameBytes(t.tree.InodeAt(x.slot)))
-		parent := t.tree.InodeAt(t.tree.InodeAt(x.slot).Parent()).ID()
-		if x.version != nil {
-			name, parent = x.version.name, x.version.parent
+	for ino.snapshot != nil && ino.id != ino.snapshot.root {
+		name := string(t.tree.NameBytes(t.tree.InodeAt(ino.slot)))
+		parent := t.tree.InodeAt(t.tree.InodeAt(ino.slot).Parent()).ID()
+		if ino.version != nil {
+			name, parent = ino.version.name, ino.version.parent
 		}
 		if parent == 0 {
 			return "", false
 		}
-		if maxLen -= 1 + len(name); maxLen < 0 {
+		maxLen -= 1 + len(name)
+		if maxLen < 0 {
 			return reservedInodePath(id), true
 		}
 		names = append(names, name)
-		x = t.inodeAtSnapshot(parent, x.snapshot)
+		ino = t.inodeAtSnapshot(parent, ino.snapshot)
 	}
-	if x.snapshot != nil {
-		names = append(names, x.snapshot.name)
-		x.virtualDirIDPrefix = x.snapshot.virtualParentDirIDPrefix()
+
+	if ino.snapshot != nil {
+		names = append(names, ino.snapshot.name)
+		ino.virtualDirIDPrefix = ino.snapshot.virtualParentDirIDPrefix()
 	}
-	if x.virtualDirIDPrefix == pointsDirIDPrefix {
+	if ino.virtualDirIDPrefix == pointsDirIDPrefix {
 		names = append(names, dotPoints)
 	} else {
 		names = append(names, dotSnapshot)
 	}
+
 	slices.Reverse(names)
-	return t.tree.FullPathOfDescendant(x.slot, names...), true
+	return t.tree.FullPathOfDescendant(ino.slot, names...), true
 }
 
 // ancestorSnapshots returns the snapshots of a directory and its ancestors, oldest first.
@@ -251,50 +272,56 @@ func (t *versionedTree) ancestorSnapshots(slot uint32) (list []*snapshotEntry) {
 // isInDirSnapshot reports whether a directory snapshot, not a restore point, contains an inode.
 func (t *versionedTree) isInDirSnapshot(slot uint32) bool {
 	id := t.tree.InodeAt(slot).ID()
-	return slices.ContainsFunc(t.ancestorSnapshots(slot), func(m *snapshotEntry) bool { return t.snapshotContainsInode(id, m) })
+	return slices.ContainsFunc(t.ancestorSnapshots(slot), func(snapshot *snapshotEntry) bool {
+		return t.snapshotContainsInode(id, snapshot)
+	})
 }
 
 // IsDotSnapshotDir reports whether in is a .snapshot directory or /.points.
 func (in *Inode) IsDotSnapshotDir() bool { return isDotSnapshotDirID(in.ID) }
 
-// fillSnapshotInode fills n with the attributes of an inode as of a snapshot.
-func (s *State) fillSnapshotInode(n *Inode, ino snapshotInode) {
-	s.copyInodeAttrs(n, ino.slot)
+// fillSnapshotInode fills dst with the attributes of an inode as of a snapshot.
+func (s *State) fillSnapshotInode(dst *Inode, ino snapshotInode) {
+	s.copyInodeAttrs(dst, ino.slot)
 	if ino.snapshot == nil { // a .snapshot directory has its parent's attributes
-		n.ID, n.Children = snapshotInodeID(ino.virtualDirIDPrefix, ino.id), len(s.history.snapshotsInVirtualDir(ino))
-		n.HasQuota = false
+		dst.ID = snapshotInodeID(ino.virtualDirIDPrefix, ino.id)
+		dst.Children = len(s.history.snapshotsInVirtualDir(ino))
+		dst.HasQuota = false
 		return
 	}
-	n.ID = snapshotInodeID(ino.snapshot.idPrefix, ino.id)
-	n.UnderConstruction = false
-	n.HasQuota = false
+
+	dst.ID = snapshotInodeID(ino.snapshot.idPrefix, ino.id)
+	dst.UnderConstruction = false
+	dst.HasQuota = false
 	if ino.id == ino.snapshot.root {
-		n.Parent = snapshotInodeID(ino.snapshot.virtualParentDirIDPrefix(), ino.id)
+		dst.Parent = snapshotInodeID(ino.snapshot.virtualParentDirIDPrefix(), ino.id)
 	} else {
-		n.Parent = snapshotInodeID(ino.snapshot.idPrefix, uint64(n.Parent))
+		dst.Parent = snapshotInodeID(ino.snapshot.idPrefix, uint64(dst.Parent))
 	}
-	v := ino.version
-	if v == nil {
+
+	version := ino.version
+	if version == nil {
 		return
 	}
-	n.Mode = v.mode
-	n.Owner = v.owner
-	n.Group = v.group
-	n.ModTime = v.modTime
-	n.AccessTime = v.accessTime
-	n.Policy = v.policy
-	n.HasACL, n.HasXAttrs = len(v.acl) > 0, len(v.xattrs) > 0
+	dst.Mode = version.mode
+	dst.Owner = version.owner
+	dst.Group = version.group
+	dst.ModTime = version.modTime
+	dst.AccessTime = version.accessTime
+	dst.Policy = version.policy
+	dst.HasACL, dst.HasXAttrs = len(version.acl) > 0, len(version.xattrs) > 0
 	if ino.id != ino.snapshot.root {
-		n.Parent = snapshotInodeID(ino.snapshot.idPrefix, v.parent)
+		dst.Parent = snapshotInodeID(ino.snapshot.idPrefix, version.parent)
 	}
-	if n.Type == dfs.TypeDirectory {
-		n.Children = int(v.count)
+
+	if dst.Type == dfs.TypeDirectory {
+		dst.Children = int(version.count)
 		return
 	}
-	n.Replication = inode.ReplicationFactor(uint16(v.layout))
-	n.BlockSize = int64(v.layout >> 16)
+	dst.Replication = inode.ReplicationFactor(uint16(version.layout))
+	dst.BlockSize = int64(version.layout >> 16)
 	blocks := s.appendSnapshotBlocks(nil, ino, 0, math.MaxInt64)
-	n.Blocks, n.Length = len(blocks), s.computeLengthInSnapshot(v.size, blocks)
+	dst.Blocks, dst.Length = len(blocks), s.computeLengthInSnapshot(version.size, blocks)
 }
 
 // computeLengthInSnapshot returns the length of a file in a snapshot. Its blocks can hold less than
@@ -308,6 +335,7 @@ func (s *State) computeLengthInSnapshot(recorded int64, blocks []op.BlockInfo) i
 	if len(blocks) == 0 {
 		return 0
 	}
+
 	last := blocks[len(blocks)-1]
 	epoch := s.epochs.findEpochOfIssuedID(uint64(last.GenStamp), firstGenStampOfEpoch)
 	if isImported := epoch == nil || epoch.Number == 0; isImported {
@@ -318,56 +346,65 @@ func (s *State) computeLengthInSnapshot(recorded int64, blocks []op.BlockInfo) i
 
 // resolvePathIntoSnapshot resolves names from a live directory into a snapshot. The first name is
 // .snapshot, or .points in the root.
-func (s *State) resolvePathIntoSnapshot(w *ResolvedPath, dir uint32, names []string) {
-	id, list := s.tree.InodeAt(dir).ID(), uint16(snapshotDirIDPrefix)
+func (s *State) resolvePathIntoSnapshot(walk *ResolvedPath, dir uint32, names []string) {
+	id, dirPrefix := s.tree.InodeAt(dir).ID(), uint16(snapshotDirIDPrefix)
 	if names[0] == dotPoints {
-		list = pointsDirIDPrefix
+		dirPrefix = pointsDirIDPrefix
 	}
 	// The root always has a .snapshot, as in HDFS.
 	if root, _ := s.history.snap.dirs.Get(id); !root.allowed && dir != inode.RootSlot {
 		return
 	}
-	push := func(x snapshotInode) {
-		w.Inodes = append(w.Inodes, Inode{})
-		s.fillSnapshotInode(&w.Inodes[len(w.Inodes)-1], x)
+
+	push := func(ino snapshotInode) {
+		walk.Inodes = append(walk.Inodes, Inode{})
+		s.fillSnapshotInode(&walk.Inodes[len(walk.Inodes)-1], ino)
 	}
-	push(snapshotInode{id: id, slot: dir, virtualDirIDPrefix: list})
+	push(snapshotInode{id: id, slot: dir, virtualDirIDPrefix: dirPrefix})
 	if len(names) < 2 {
 		return
 	}
-	m := s.history.snapshotByName(id, names[1])
-	if list == pointsDirIDPrefix {
-		m = s.history.restorePointByName(names[1])
+
+	snapshot := s.history.snapshotByName(id, names[1])
+	if dirPrefix == pointsDirIDPrefix {
+		snapshot = s.history.restorePointByName(names[1])
 	}
-	if m == nil {
+	if snapshot == nil {
 		return
 	}
-	x := s.history.inodeAtSnapshot(id, m)
-	push(x)
+	ino := s.history.inodeAtSnapshot(id, snapshot)
+	push(ino)
+
 	for _, name := range names[2:] {
-		if !s.tree.InodeAt(x.slot).IsDir() {
+		if !s.tree.InodeAt(ino.slot).IsDir() {
 			return
 		}
-		child := s.history.lookupChildInSnapshot(x, name)
+		child := s.history.lookupChildInSnapshot(ino, name)
 		if child == 0 {
 			return
 		}
-		x = s.history.inodeAtSnapshot(child, m)
-		push(x)
+		ino = s.history.inodeAtSnapshot(child, snapshot)
+		push(ino)
 	}
 }
 
 // listDirInSnapshot returns a page of the listing of a .snapshot directory or of a directory in a
 // snapshot.
-func (s *State) listDirInSnapshot(dst []dfs.FileStatus, id dfs.InodeID, after string, limit int) (page []dfs.FileStatus, remaining int) {
-	x, ok := s.history.lookupSnapshotInodeByID(id)
-	if !ok || !s.tree.InodeAt(x.slot).IsDir() {
+func (s *State) listDirInSnapshot(
+	dst []dfs.FileStatus,
+	id dfs.InodeID,
+	after string,
+	limit int,
+) (page []dfs.FileStatus, remaining int) {
+	dir, ok := s.history.lookupSnapshotInodeByID(id)
+	if !ok || !s.tree.InodeAt(dir.slot).IsDir() {
 		return dst, 0
 	}
-	var n Inode
-	if x.snapshot == nil {
-		for _, m := range sortSnapshotsByName(s.history.snapshotsInVirtualDir(x)) {
-			if after != "" && inode.CompareFileNames(m.name, after) <= 0 {
+
+	var attrs Inode
+	if dir.snapshot == nil {
+		for _, snapshot := range sortSnapshotsByName(s.history.snapshotsInVirtualDir(dir)) {
+			if after != "" && inode.CompareFileNames(snapshot.name, after) <= 0 {
 				continue
 			}
 			limit--
@@ -375,17 +412,18 @@ func (s *State) listDirInSnapshot(dst []dfs.FileStatus, id dfs.InodeID, after st
 				remaining++
 				continue
 			}
-			s.fillSnapshotInode(&n, s.history.inodeAtSnapshot(x.id, m))
-			dst = append(dst, s.snapshotFileStatus(&n))
-			dst[len(dst)-1].Name = m.name
+			s.fillSnapshotInode(&attrs, s.history.inodeAtSnapshot(dir.id, snapshot))
+			dst = append(dst, s.snapshotFileStatus(&attrs))
+			dst[len(dst)-1].Name = snapshot.name
 		}
 		return dst, remaining
 	}
-	children, more := s.history.listChildrenInSnapshot(x, after, limit)
-	for _, c := range children {
-		s.fillSnapshotInode(&n, s.history.inodeAtSnapshot(c.id, x.snapshot))
-		dst = append(dst, s.snapshotFileStatus(&n))
-		dst[len(dst)-1].Name = c.name
+
+	children, more := s.history.listChildrenInSnapshot(dir, after, limit)
+	for _, child := range children {
+		s.fillSnapshotInode(&attrs, s.history.inodeAtSnapshot(child.id, dir.snapshot))
+		dst = append(dst, s.snapshotFileStatus(&attrs))
+		dst[len(dst)-1].Name = child.name
 	}
 	if more {
 		remaining = 1
@@ -393,25 +431,40 @@ func (s *State) listDirInSnapshot(dst []dfs.FileStatus, id dfs.InodeID, after st
 	return dst, remaining
 }
 
-func (s *State) snapshotFileStatus(n *Inode) dfs.FileStatus {
-	if isDotSnapshotDirID(n.ID) { // the status that HDFS reports for .snapshot
-		return dfs.FileStatus{Type: dfs.TypeDirectory, Mode: 0o777, ID: n.ID}
+func (s *State) snapshotFileStatus(in *Inode) dfs.FileStatus {
+	if isDotSnapshotDirID(in.ID) { // the status that HDFS reports for .snapshot
+		return dfs.FileStatus{Type: dfs.TypeDirectory, Mode: 0o777, ID: in.ID}
 	}
-	st := dfs.FileStatus{Type: n.Type, ID: n.ID, Mode: n.Mode, Owner: n.Owner, Group: n.Group, ModTime: n.ModTime, AccessTime: n.AccessTime,
-		StoragePolicy: s.history.storagePolicyInSnapshot(n.ID), Children: n.Children, Length: n.Length, Replication: n.Replication, BlockSize: n.BlockSize}
-	if n.HasACL {
-		st.Flags |= dfs.FlagACL
+
+	status := dfs.FileStatus{
+		Type:          in.Type,
+		ID:            in.ID,
+		Mode:          in.Mode,
+		Owner:         in.Owner,
+		Group:         in.Group,
+		ModTime:       in.ModTime,
+		AccessTime:    in.AccessTime,
+		StoragePolicy: s.history.storagePolicyInSnapshot(in.ID),
+		Children:      in.Children,
+		Length:        in.Length,
+		Replication:   in.Replication,
+		BlockSize:     in.BlockSize,
 	}
-	inode.SetFileStatusECPolicy(&st, n.EC)
-	if n.IsDir() && len(s.tree.ECPolicies()) > 0 {
-		inode.SetFileStatusECPolicy(&st, s.tree.ECPolicies().ByName(s.EffectiveECPolicyName(n.ID)))
+	if in.HasACL {
+		status.Flags |= dfs.FlagACL
 	}
-	if n.HasXAttrs && n.IsDir() {
-		if _, zone := inode.FindRawXAttr(s.XAttrs(n.ID), protocol.ZoneXAttr); zone {
-			st.Flags |= dfs.FlagEncrypted
+
+	inode.SetFileStatusECPolicy(&status, in.EC)
+	if in.IsDir() && len(s.tree.ECPolicies()) > 0 {
+		inode.SetFileStatusECPolicy(&status, s.tree.ECPolicies().ByName(s.EffectiveECPolicyName(in.ID)))
+	}
+
+	if in.HasXAttrs && in.IsDir() {
+		if _, zone := inode.FindRawXAttr(s.XAttrs(in.ID), protocol.ZoneXAttr); zone {
+			status.Flags |= dfs.FlagEncrypted
 		}
 	}
-	return st
+	return status
 }
 
 // appendSnapshotBlocks appends to dst the blocks of a file in a snapshot that overlap the given
@@ -421,20 +474,22 @@ func (s *State) appendSnapshotBlocks(dst []op.BlockInfo, ino snapshotInode, offs
 	if ino.version != nil {
 		size = ino.version.size
 	}
-	at := int64(0)
+
+	blockStart := int64(0)
 	add := func(ref uint32) bool {
-		b := s.blockInfo(ref)
-		b.Length = min(b.Length, size-at)
-		if at >= end || b.Length <= 0 {
+		block := s.blockInfo(ref)
+		block.Length = min(block.Length, size-blockStart)
+		if blockStart >= end || block.Length <= 0 {
 			return false
 		}
-		b.Offset = at
-		if at+b.Length > offset {
-			dst = append(dst, b)
+		block.Offset = blockStart
+		if blockStart+block.Length > offset {
+			dst = append(dst, block)
 		}
-		at += b.Length
+		blockStart += block.Length
 		return true
 	}
+
 	if ino.version == nil || ino.version.blocks == nil {
 		s.tree.WalkBlocks(ino.slot, add)
 		return dst

@@ -22,10 +22,11 @@ func (t *versionedTree) allDirSnapshots() []*snapshotEntry {
 	if t.snap.snapshots.Len() == t.snap.window.pointCount {
 		return nil
 	}
+
 	var list []*snapshotEntry
-	t.snap.snapshots.Scan(func(_ uint64, m *snapshotEntry) bool {
-		if m.pointTxID == 0 && !m.deleted {
-			list = append(list, m)
+	t.snap.snapshots.Scan(func(_ uint64, snapshot *snapshotEntry) bool {
+		if snapshot.pointTxID == 0 && !snapshot.deleted {
+			list = append(list, snapshot)
 		}
 		return true
 	})
@@ -34,59 +35,75 @@ func (t *versionedTree) allDirSnapshots() []*snapshotEntry {
 
 // newestSnapshotWithInodeAmong returns the newest snapshot in list that contains an inode and
 // whose number is in (lo, hi].
-func (t *versionedTree) newestSnapshotWithInodeAmong(list []*snapshotEntry, inodeID, lo, hi uint64) *snapshotEntry {
+func (t *versionedTree) newestSnapshotWithInodeAmong(
+	list []*snapshotEntry,
+	inodeID, lo, hi uint64,
+) *snapshotEntry {
 	for {
-		k, _ := slices.BinarySearchFunc(list, hi+1, func(m *snapshotEntry, n uint64) int { return cmp.Compare(m.number, n) })
-		if k == 0 || list[k-1].number <= lo {
+		i, _ := slices.BinarySearchFunc(list, hi+1, func(snapshot *snapshotEntry, number uint64) int {
+			return cmp.Compare(snapshot.number, number)
+		})
+		if i == 0 || list[i-1].number <= lo {
 			return nil
 		}
-		m := list[k-1]
-		hi = t.newestSnapshotContainingInode(inodeID, lo, m.number+1)
-		if hi == m.number {
-			return m
+
+		snapshot := list[i-1]
+		hi = t.newestSnapshotContainingInode(inodeID, lo, snapshot.number+1)
+		if hi == snapshot.number {
+			return snapshot
 		}
 	}
 }
 
-// forEachRemoval calls fn for each time that the child l was deleted or renamed out of dir, if it is
+// forEachRemoval calls fn for each time that child was deleted or renamed out of dir, if it is
 // still in one of the snapshots in list. fn gets the child as of the newest such snapshot. If dir
-// is itself in a snapshot, the child that it has there is skipped.
-func (t *versionedTree) forEachRemoval(l snapshotDirEntry, dir snapshotInode, list []*snapshotEntry, fn func(snapshotInode)) {
-	versions, _ := t.snap.versions.Get(l.id)
-	lastArrival := t.lastSnapshotBeforeChildArrived(l, dir)
-	for k := len(versions) - 1; k >= 0; k-- {
-		v, lo := &versions[k], uint64(0)
-		if k > 0 {
-			lo = versions[k-1].until
+// is itself in a snapshot, the child that dir has there is skipped.
+func (t *versionedTree) forEachRemoval(
+	child snapshotDirEntry,
+	dir snapshotInode,
+	list []*snapshotEntry,
+	fn func(snapshotInode),
+) {
+	versions, _ := t.snap.versions.Get(child.id)
+	lastArrival := t.lastSnapshotBeforeChildArrived(child, dir)
+	for i := len(versions) - 1; i >= 0; i-- {
+		version, lo := &versions[i], uint64(0)
+		if i > 0 {
+			lo = versions[i-1].until
 		}
-		if v.parent != l.dir || v.name != l.name || t.normalizeSnapshotNumber(v.since) == lastArrival {
+
+		if version.parent != child.dir || version.name != child.name ||
+			t.normalizeSnapshotNumber(version.since) == lastArrival {
 			continue
 		}
-		if m := t.newestSnapshotWithInodeAmong(list, l.id, max(lo, v.since), v.until); m != nil {
-			lastArrival = t.normalizeSnapshotNumber(v.since)
-			fn(t.inodeAtSnapshot(l.id, m))
+		snapshot := t.newestSnapshotWithInodeAmong(list, child.id, max(lo, version.since), version.until)
+		if snapshot != nil {
+			lastArrival = t.normalizeSnapshotNumber(version.since)
+			fn(t.inodeAtSnapshot(child.id, snapshot))
 		}
 	}
 }
 
 // lastSnapshotBeforeChildArrived returns the number of the newest snapshot taken before a child got
 // its name in dir, or math.MaxUint64 if dir has no such child.
-func (t *versionedTree) lastSnapshotBeforeChildArrived(l snapshotDirEntry, dir snapshotInode) uint64 {
-	x := snapshotInode{slot: t.tree.SlotByID(l.id)}
+func (t *versionedTree) lastSnapshotBeforeChildArrived(child snapshotDirEntry, dir snapshotInode) uint64 {
+	ino := snapshotInode{slot: t.tree.SlotByID(child.id)}
 	if dir.snapshot != nil {
-		x = t.inodeAtSnapshot(l.id, dir.snapshot)
+		ino = t.inodeAtSnapshot(child.id, dir.snapshot)
 	}
-	if v := x.version; v != nil {
-		if v.parent == l.dir && v.name == l.name && v.since < dir.snapshot.number {
-			return t.normalizeSnapshotNumber(v.since)
+	if version := ino.version; version != nil {
+		if version.parent == child.dir && version.name == child.name && version.since < dir.snapshot.number {
+			return t.normalizeSnapshotNumber(version.since)
 		}
 		return math.MaxUint64
 	}
-	in := t.tree.InodeAt(x.slot)
-	if in.Parent() != dir.slot || string(t.tree.NameBytes(in)) != l.name || dir.snapshot != nil && !t.hasSameParentAndNameInSnapshot(x.slot, dir.snapshot) {
+
+	in := t.tree.InodeAt(ino.slot)
+	if in.Parent() != dir.slot || string(t.tree.NameBytes(in)) != child.name ||
+		dir.snapshot != nil && !t.hasSameParentAndNameInSnapshot(ino.slot, dir.snapshot) {
 		return math.MaxUint64
 	}
-	since, _ := t.snap.moved.Get(l.id)
+	since, _ := t.snap.moved.Get(child.id)
 	return t.normalizeSnapshotNumber(since)
 }
 
@@ -99,27 +116,31 @@ func (t *versionedTree) normalizeSnapshotNumber(snapshotNumber uint64) uint64 {
 	return snapshotNumber
 }
 
-// wasDeletedWithoutRename reports whether x, an inode in a snapshot, has since been deleted without
+// wasDeletedWithoutRename reports whether an inode in a snapshot has since been deleted without
 // being renamed first. A rename counts only if a snapshot in list shows the inode at its new path.
-func (t *versionedTree) wasDeletedWithoutRename(x snapshotInode, list []*snapshotEntry) bool {
-	if t.tree.LookupLiveInode(dfs.InodeID(x.id)) != 0 {
+func (t *versionedTree) wasDeletedWithoutRename(ino snapshotInode, list []*snapshotEntry) bool {
+	if t.tree.LookupLiveInode(dfs.InodeID(ino.id)) != 0 {
 		return false
 	}
-	v := x.version
-	if v == nil {
+	version := ino.version
+	if version == nil {
 		return true
 	}
-	versions, _ := t.snap.versions.Get(x.id)
-	lo := v.until
+
+	versions, _ := t.snap.versions.Get(ino.id)
+	lo := version.until
 	for _, next := range versions[versionIndexForSnapshot(versions, lo+1):] {
-		if (next.parent != v.parent || next.name != v.name || next.since != v.since) && t.newestSnapshotWithInodeAmong(list, x.id, lo, next.until) != nil {
+		wasRenamed := next.parent != version.parent || next.name != version.name || next.since != version.since
+		if wasRenamed && t.newestSnapshotWithInodeAmong(list, ino.id, lo, next.until) != nil {
 			return false
 		}
 		lo = next.until
 	}
-	dir := snapshotInode{id: v.parent, slot: t.tree.SlotByID(v.parent)}
-	return t.lastSnapshotBeforeChildArrived(snapshotDirEntry{dir.id, v.name, x.id}, dir) == t.normalizeSnapshotNumber(v.since) ||
-		t.newestSnapshotWithInodeAmong(list, x.id, lo, math.MaxUint64-1) == nil
+
+	dir := snapshotInode{id: version.parent, slot: t.tree.SlotByID(version.parent)}
+	arrival := t.lastSnapshotBeforeChildArrived(snapshotDirEntry{dir.id, version.name, ino.id}, dir)
+	return arrival == t.normalizeSnapshotNumber(version.since) ||
+		t.newestSnapshotWithInodeAmong(list, ino.id, lo, math.MaxUint64-1) == nil
 }
 
 // truncatedBytesKeptBySnapshots returns the size of the blocks that a file lost to truncates and
@@ -132,32 +153,35 @@ func (t *versionedTree) truncatedBytesKeptBySnapshots(slot uint32, list []*snaps
 	if _, ok := t.snap.shadowFiles.Get(id); !ok {
 		return 0
 	}
+
 	versions, _ := t.snap.versions.Get(id)
 	counted, lo := map[uint64]bool{}, uint64(0)
-	for _, v := range versions {
-		if t.newestSnapshotWithInodeAmong(list, id, lo, v.until) != nil {
-			for _, b := range v.blocks {
-				if ref := t.tree.BlockRefByInternalID(b); !counted[b] && ref != 0 && t.tree.FileSlotOfBlock(ref) != slot {
-					counted[b] = true
+	for _, version := range versions {
+		if t.newestSnapshotWithInodeAmong(list, id, lo, version.until) != nil {
+			for _, blockID := range version.blocks {
+				ref := t.tree.BlockRefByInternalID(blockID)
+				if !counted[blockID] && ref != 0 && t.tree.FileSlotOfBlock(ref) != slot {
+					counted[blockID] = true
 					bytes += t.tree.BlockBytesIncludingParity(t.tree.InodeAt(slot), t.tree.BlockAt(ref).Size())
 				}
 			}
 		}
-		lo = v.until
+		lo = version.until
 	}
 	return bytes
 }
 
 // highestRedundancyInSnapshots returns the highest redundancy that a file had before its current
 // one in a snapshot in list, or 0. The file's blocks keep that many replicas.
-func (t *versionedTree) highestRedundancyInSnapshots(slot uint32, list []*snapshotEntry) (r uint16) {
+func (t *versionedTree) highestRedundancyInSnapshots(slot uint32, list []*snapshotEntry) (highest uint16) {
 	id, lo := t.tree.InodeAt(slot).ID(), uint64(0)
 	versions, _ := t.snap.versions.Get(id)
-	for _, v := range versions {
-		if uint16(v.layout) > r && t.newestSnapshotWithInodeAmong(list, id, lo, v.until) != nil {
-			r = uint16(v.layout)
+	for _, version := range versions {
+		if uint16(version.layout) > highest &&
+			t.newestSnapshotWithInodeAmong(list, id, lo, version.until) != nil {
+			highest = uint16(version.layout)
 		}
-		lo = v.until
+		lo = version.until
 	}
-	return r
+	return highest
 }

@@ -33,33 +33,34 @@ import (
 
 // deleteSubtreeKeepingSnapshots deletes a subtree, but keeps the inodes that snapshots need.
 // inSnapshot says whether the subtree's root is one of them.
-func (s *State) deleteSubtreeKeepingSnapshots(slot uint32, inSnapshot bool, r *op.DeleteResult) {
+func (s *State) deleteSubtreeKeepingSnapshots(slot uint32, inSnapshot bool, result *op.DeleteResult) {
 	s.history.dropSnapshottableDirsInSubtree(slot)
 	if inSnapshot {
-		s.retainInodeForSnapshots(slot, r)
+		s.retainInodeForSnapshots(slot, result)
 	} else {
 		s.tree.DetachInodeKeepingStoragePolicy(slot)
 		s.tree.QueueSubtreeForDeletion(slot)
 	}
-	s.freeDeletedInodes(batchsize.Limit(maxInodesFreedPerOp), r)
+	s.freeDeletedInodes(batchsize.Limit(maxInodesFreedPerOp), result)
 }
 
 // retainInodeForSnapshots removes an inode from the tree but keeps it for the snapshots that
 // contain it.
-func (s *State) retainInodeForSnapshots(slot uint32, r *op.DeleteResult) {
+func (s *State) retainInodeForSnapshots(slot uint32, result *op.DeleteResult) {
 	if s.history.snap.window.startTxID != 0 && s.history.mayBeNeededForRollback(slot) {
 		s.history.addOpenFilesToUndoRecord(slot)
 		s.history.recordDeleteInHistoryWindow(s.tree.InodeAt(slot).ID())
 	}
+
 	s.tree.DetachInodeKeepingStoragePolicy(slot)
 	s.history.chargeRetainedInodeToQuota(slot)
-	s.trimInodeKeptForSnapshots(slot, r)
+	s.trimInodeKeptForSnapshots(slot, result)
 }
 
 // trimInodeKeptForSnapshots frees the parts of a deleted inode that no snapshot needs. A file is
 // closed and loses the blocks added after its last snapshot. A directory is queued, so that later
 // ops free its unneeded children.
-func (s *State) trimInodeKeptForSnapshots(slot uint32, r *op.DeleteResult) {
+func (s *State) trimInodeKeptForSnapshots(slot uint32, result *op.DeleteResult) {
 	in := s.tree.InodeAt(slot)
 	if in.IsDir() {
 		if in.BlockOrChildCount() > 0 {
@@ -67,77 +68,85 @@ func (s *State) trimInodeKeptForSnapshots(slot uint32, r *op.DeleteResult) {
 		}
 		return
 	}
+
 	if in.HasFlag(inode.FlagOpen) {
-		s.closeDeletedFile(slot, r)
+		s.closeDeletedFile(slot, result)
 	}
+	// The file is still open if a snapshot needs its incomplete last block.
 	if !s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
-		s.freeBlocksAddedAfterSnapshot(slot, r)
+		s.freeBlocksAddedAfterSnapshot(slot, result)
 	}
 }
 
 // trimOrFreeDeletedInode rechecks a deleted inode after a snapshot deletion. It frees the inode
 // if no snapshot contains it, and otherwise only the parts that none needs.
-func (s *State) trimOrFreeDeletedInode(inodeID uint64, r *op.DeleteResult) {
-	i := s.tree.SlotByID(inodeID)
-	in := s.tree.InodeAt(i)
-	if i == 0 || s.tree.LookupLiveInode(dfs.InodeID(inodeID)) != 0 {
+func (s *State) trimOrFreeDeletedInode(inodeID uint64, result *op.DeleteResult) {
+	slot := s.tree.SlotByID(inodeID)
+	in := s.tree.InodeAt(slot)
+	if slot == 0 || s.tree.LookupLiveInode(dfs.InodeID(inodeID)) != 0 {
 		return
 	}
+
 	// A rollback may still restore this deleted inode, so keep its whole subtree.
-	if s.history.mayBeNeededForRollback(i) {
+	if s.history.mayBeNeededForRollback(slot) {
 		if in.IsDeletedButRetained() {
-			s.tree.StopRetainingForSnapshot(i)
-			s.history.chargeRetainedInodeToQuota(i)
+			s.tree.StopRetainingForSnapshot(slot)
+			s.history.chargeRetainedInodeToQuota(slot)
 		}
 		return
 	}
-	inSnapshot, retained := s.history.isNeededForSnapshotOrRollback(inodeID), in.IsDeletedButRetained()
+
+	inSnapshot := s.history.isNeededForSnapshotOrRollback(inodeID)
+	retained := in.IsDeletedButRetained()
 	if retained {
-		s.tree.StopRetainingForSnapshot(i)
+		s.tree.StopRetainingForSnapshot(slot)
 	}
 	switch {
 	case inSnapshot:
 		if retained {
-			s.history.chargeRetainedInodeToQuota(i)
+			s.history.chargeRetainedInodeToQuota(slot)
 		}
-		s.trimInodeKeptForSnapshots(i, r)
+		s.trimInodeKeptForSnapshots(slot, result)
 	case in.IsDir():
-		s.tree.QueueSubtreeForDeletion(i)
+		s.tree.QueueSubtreeForDeletion(slot)
 	case retained:
-		s.freeFileBlocksAndLease(i, r)
-		s.freeInode(i)
+		s.freeFileBlocksAndLease(slot, result)
+		s.freeInode(slot)
 	default:
-		s.removeFile(i, r)
+		s.removeFile(slot, result)
 	}
 }
 
 // pruneDirsKeptForSnapshots frees those children of deleted directories that no snapshot needs. It
 // visits up to limit inodes and returns the unused part of limit.
-func (s *State) pruneDirsKeptForSnapshots(limit int, r *op.DeleteResult) int {
+func (s *State) pruneDirsKeptForSnapshots(limit int, result *op.DeleteResult) int {
 	for limit > 0 {
 		id, after, ok := s.history.snap.pruning.Min()
 		if !ok {
 			break
 		}
+
 		dir := s.tree.SlotByID(id)
 		page, rest := s.tree.AppendChildPage(nil, dir, after, limit)
 		for ; len(page) > 0 && limit > 0; page = page[1:] {
 			child := page[0]
-			c := s.tree.InodeAt(child)
-			after = string(s.tree.NameBytes(c))
-			newest, levels := s.history.searchSnapshots(c.ID(), 0, math.MaxUint64)
+			in := s.tree.InodeAt(child)
+			after = string(s.tree.NameBytes(in))
+
+			newest, levels := s.history.searchSnapshots(in.ID(), 0, math.MaxUint64)
 			switch {
 			case newest != 0 || s.history.mayBeNeededForRollback(child):
-				s.trimInodeKeptForSnapshots(child, r)
-			case c.IsDir():
+				s.trimInodeKeptForSnapshots(child, result)
+			case in.IsDir():
 				levels = s.tree.Depth(child)
 				s.tree.QueueSubtreeForDeletion(child)
 			default:
 				levels = s.tree.Depth(child)
-				s.removeFile(child, r)
+				s.removeFile(child, result)
 			}
 			limit -= cleanupCost(levels)
 		}
+
 		s.history.setDeletedDirCleanupCursor(id, after, rest+len(page) > 0)
 		limit--
 	}
@@ -151,22 +160,25 @@ func cleanupCost(levels int) int { return 1 + levels/1024 }
 
 // cleanUpDeletedSnapshots moves the inode states saved for deleted snapshots to earlier snapshots,
 // or drops them. It handles up to limit states and returns the unused part of limit.
-func (s *State) cleanUpDeletedSnapshots(limit int, r *op.DeleteResult) int {
+func (s *State) cleanUpDeletedSnapshots(limit int, result *op.DeleteResult) int {
 	for limit > 0 {
 		number := s.history.nextSnapshotToCleanUp()
 		if number == 0 {
 			break
 		}
+
 		s.history.snap.window.deleteTxIDOverride = s.history.txIDOfFollowingSnapshot(number)
 		saved, ok := s.history.snap.versionEnds.Ceiling(versionEnd{until: number})
 		if !ok || saved.until != number {
 			s.history.removeSnapshot(number)
 			continue
 		}
-		levels := s.reassignOrDropSavedInode(saved.id, number, r)
+
+		levels := s.reassignOrDropSavedInode(saved.id, number, result)
 		limit -= cleanupCost(max(levels, s.tree.Depth(s.tree.SlotByID(saved.id))))
-		s.trimOrFreeDeletedInode(saved.id, r)
+		s.trimOrFreeDeletedInode(saved.id, result)
 	}
+
 	s.history.snap.window.deleteTxIDOverride = 0
 	return limit
 }
@@ -174,40 +186,42 @@ func (s *State) cleanUpDeletedSnapshots(limit int, r *op.DeleteResult) int {
 // reassignOrDropSavedInode hands an inode state saved for a deleted snapshot to the newest
 // earlier snapshot that needs it. If there is none, the state is dropped. It returns the number of
 // ancestors that it has examined.
-func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.DeleteResult) int {
-	list, _ := s.history.snap.versions.Get(inodeID)
-	k := versionIndexForSnapshot(list, snapshotNumber)
+func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, result *op.DeleteResult) int {
+	versions, _ := s.history.snap.versions.Get(inodeID)
+	i := versionIndexForSnapshot(versions, snapshotNumber)
 	lo := uint64(0)
-	if k > 0 {
-		lo = list[k-1].until
+	if i > 0 {
+		lo = versions[i-1].until
 	}
+
 	until, examined := s.history.searchSnapshots(inodeID, lo, snapshotNumber)
 	if until != 0 {
-		s.history.modifyInodeVersion(inodeID, k, func(v *inodeVersion) {
+		s.history.modifyInodeVersion(inodeID, i, func(v *inodeVersion) {
 			v.until = until
 			s.trimBlockListToSize(v)
 		})
 	} else {
-		s.recheckBlocksBelowReplication(inodeID, uint16(list[k].layout))
-		limits := list[k].quotas
+		s.recheckBlocksBelowReplication(inodeID, uint16(versions[i].layout))
+		limits := versions[i].quotas
 		// An older saved state of the directory has no quotas of its own if they equal the next
 		// state's. So give it the quotas of the state being removed.
-		if limits != nil && k > 0 && list[k-1].quotas == nil {
-			s.history.modifyInodeVersion(inodeID, k-1, func(v *inodeVersion) { v.quotas = limits })
+		if limits != nil && i > 0 && versions[i-1].quotas == nil {
+			s.history.modifyInodeVersion(inodeID, i-1, func(v *inodeVersion) { v.quotas = limits })
 		}
-		s.history.removeInodeVersion(inodeID, k)
+		s.history.removeInodeVersion(inodeID, i)
 	}
-	s.freeUnneededSnapshotBlocks(inodeID, r)
+
+	s.freeUnneededSnapshotBlocks(inodeID, result)
 	return examined
 }
 
 // trimBlockListToSize drops the blocks that lie beyond a version's length. Only the restore point of
 // an upgrade needs them; see saveOpenBlock.
-func (s *State) trimBlockListToSize(v *inodeVersion) {
+func (s *State) trimBlockListToSize(version *inodeVersion) {
 	offset := int64(0)
-	for k, id := range v.blocks {
-		if offset >= v.size {
-			v.blocks = append([]uint64(nil), v.blocks[:k]...) // nil if empty, as after a reload
+	for i, id := range version.blocks {
+		if offset >= version.size {
+			version.blocks = append([]uint64(nil), version.blocks[:i]...) // nil if empty, as after a reload
 			return
 		}
 		offset += s.tree.BlockAt(s.tree.BlockRefByInternalID(id)).Size()
@@ -232,12 +246,12 @@ func (s *State) recheckBlocksBelowReplication(fileID uint64, replication uint16)
 // freeInodesPastHistoryWindow frees inodes that were deleted too long ago for any rollback to
 // restore them, unless a snapshot contains them. It visits up to limit inodes and returns the
 // unused part of limit.
-func (s *State) freeInodesPastHistoryWindow(limit int, r *op.DeleteResult) int {
+func (s *State) freeInodesPastHistoryWindow(limit int, result *op.DeleteResult) int {
 	for limit > 0 && s.history.hasExpiredDeletedInodes() {
-		e, _ := s.history.snap.window.deletesByTxID.Min()
-		s.history.setInodeDeletionTxID(e.id, 0)
-		if e.id < sealedKeyBit {
-			s.trimOrFreeDeletedInode(e.id, r)
+		oldest, _ := s.history.snap.window.deletesByTxID.Min()
+		s.history.setInodeDeletionTxID(oldest.id, 0)
+		if oldest.id < sealedKeyBit {
+			s.trimOrFreeDeletedInode(oldest.id, result)
 		}
 		limit--
 	}
@@ -248,8 +262,8 @@ func (s *State) freeInodesPastHistoryWindow(limit int, r *op.DeleteResult) int {
 // snapshotted directory. If inodeSlots lists only part of the subtree, it assumes so whenever any
 // directory is snapshottable.
 func (t *versionedTree) subtreeMayBeInSnapshot(inodeSlots []uint32, listIsComplete bool) bool {
-	return t.snap.dirs.Len() > 0 &&
-		(!listIsComplete || slices.ContainsFunc(inodeSlots, func(i uint32) bool { return t.tree.InodeAt(i).HasFlag(inode.FlagSnapshot) }))
+	hasRecords := func(slot uint32) bool { return t.tree.InodeAt(slot).HasFlag(inode.FlagSnapshot) }
+	return t.snap.dirs.Len() > 0 && (!listIsComplete || slices.ContainsFunc(inodeSlots, hasRecords))
 }
 
 // chargeRetainedInodeToQuota charges a deleted inode to the quotas of the directory with its newest
@@ -273,17 +287,24 @@ func (t *versionedTree) setDeletedDirCleanupCursor(dirID uint64, lastChild strin
 // removeSnapshot removes a deleted snapshot from the snapshot tables. The inode states that were
 // saved for it must already be dropped or reassigned.
 func (t *versionedTree) removeSnapshot(snapshotNumber uint64) {
-	m, _ := t.snap.snapshots.Get(snapshotNumber)
+	snapshot, _ := t.snap.snapshots.Get(snapshotNumber)
 	oldest, _, _ := t.snap.snapshots.Min()
+
 	t.snap.deleting.Delete(snapshotNumber)
 	t.snap.snapshots.Delete(snapshotNumber)
-	t.snap.numberByIDPrefix[m.idPrefix] = 0
-	if m.pointTxID != 0 {
+	t.snap.numberByIDPrefix[snapshot.idPrefix] = 0
+	if snapshot.pointTxID != 0 {
 		t.snap.window.pointCount--
 	}
-	t.sum.Sub(hashSnapshot(m))
-	root, _ := t.snap.dirs.Get(m.root)
-	t.setSnapshottableDir(m.root, snapshottableDir{allowed: root.allowed, snapshots: removeFromSortedList(root.snapshots, snapshotNumber)})
+	t.sum.Sub(hashSnapshot(snapshot))
+
+	root, _ := t.snap.dirs.Get(snapshot.root)
+	t.setSnapshottableDir(snapshot.root, snapshottableDir{
+		allowed:   root.allowed,
+		snapshots: removeFromSortedList(root.snapshots, snapshotNumber),
+	})
+
+	// Without the oldest snapshot, rename records may be obsolete. Start a sweep at inode ID 1.
 	if oldest == snapshotNumber && t.snap.moved.Len() > 0 {
 		t.setSnapshotCounters(t.snap.lastNumber, 1)
 	}
@@ -312,6 +333,7 @@ func (t *versionedTree) dropObsoleteRenameRecords(limit int) int {
 	if !ok {
 		oldest = math.MaxUint64
 	}
+
 	next, since, _ := t.snap.moved.Ceiling(t.snap.sweepCursor)
 	for ; next != 0 && limit > 0; limit-- {
 		if since < oldest {

@@ -23,9 +23,9 @@ func (t *versionedTree) findFileSharingBlock(fileID, blockID uint64) uint64 {
 		return 0
 	}
 	claimants, _ := t.snap.claimants.Get(fileID)
-	for _, h := range claimants {
-		if t.blocksNeededBySnapshots(h)[blockID] {
-			return h
+	for _, claimant := range claimants {
+		if t.blocksNeededBySnapshots(claimant)[blockID] {
+			return claimant
 		}
 	}
 	return 0
@@ -35,35 +35,36 @@ func (t *versionedTree) findFileSharingBlock(fileID, blockID uint64) uint64 {
 // file ownerID.
 func (t *versionedTree) recordFilesSharingBlocks(ownerID uint64, claimantIDs ...uint64) {
 	old, _ := t.snap.claimants.Get(ownerID)
-	next := slices.Clone(old)
-	for _, h := range claimantIDs {
-		if h != ownerID && !slices.Contains(next, h) {
-			next = append(next, h)
+	merged := slices.Clone(old)
+	for _, claimant := range claimantIDs {
+		if claimant != ownerID && !slices.Contains(merged, claimant) {
+			merged = append(merged, claimant)
 		}
 	}
-	slices.Sort(next)
-	t.setFilesSharingBlocks(ownerID, next)
+	slices.Sort(merged)
+	t.setFilesSharingBlocks(ownerID, merged)
 }
 
 func (t *versionedTree) setFilesSharingBlocks(ownerID uint64, claimantIDs []uint64) {
 	old, _ := t.snap.claimants.Delete(ownerID)
-	for _, h := range old {
-		t.sum.Sub(inode.HashRecordForDigest(inode.TagClaimant, ownerID, h, 0, 0, 0, 0))
-		delete(t.snap.claims[h], ownerID)
-		if len(t.snap.claims[h]) == 0 {
-			delete(t.snap.claims, h)
+	for _, claimant := range old {
+		t.sum.Sub(inode.HashRecordForDigest(inode.TagClaimant, ownerID, claimant, 0, 0, 0, 0))
+		delete(t.snap.claims[claimant], ownerID)
+		if len(t.snap.claims[claimant]) == 0 {
+			delete(t.snap.claims, claimant)
 		}
 	}
+
 	if len(claimantIDs) == 0 {
 		return
 	}
 	t.snap.claimants.Set(ownerID, claimantIDs)
-	for _, h := range claimantIDs {
-		t.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, ownerID, h, 0, 0, 0, 0))
-		if t.snap.claims[h] == nil {
-			t.snap.claims[h] = map[uint64]bool{}
+	for _, claimant := range claimantIDs {
+		t.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, ownerID, claimant, 0, 0, 0, 0))
+		if t.snap.claims[claimant] == nil {
+			t.snap.claims[claimant] = map[uint64]bool{}
 		}
-		t.snap.claims[h][ownerID] = true
+		t.snap.claims[claimant][ownerID] = true
 	}
 }
 
@@ -79,11 +80,13 @@ func (t *versionedTree) dropSharedBlockRecords(inodeID uint64) {
 // retainConcatSourceForSnapshots keeps a concat's source inode because snapshots contain it, and
 // records that they still need the blocks that move to the target file.
 func (t *versionedTree) retainConcatSourceForSnapshots(sourceSlot, targetSlot uint32) {
-	in := t.tree.InodeAt(sourceSlot)
-	claimants, _ := t.snap.claimants.Get(in.ID())
-	t.recordFilesSharingBlocks(t.tree.InodeAt(targetSlot).ID(), append(slices.Clone(claimants), in.ID())...)
+	source := t.tree.InodeAt(sourceSlot)
+	claimants, _ := t.snap.claimants.Get(source.ID())
+	claimants = append(slices.Clone(claimants), source.ID())
+	t.recordFilesSharingBlocks(t.tree.InodeAt(targetSlot).ID(), claimants...)
+
 	if t.snap.window.startTxID != 0 {
-		t.recordDeleteInHistoryWindow(in.ID())
+		t.recordDeleteInHistoryWindow(source.ID())
 	}
 	t.chargeRetainedInodeToQuota(sourceSlot)
 }

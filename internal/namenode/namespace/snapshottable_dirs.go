@@ -17,19 +17,22 @@ func snapshotError(format string, args ...any) error {
 
 // checkNestedSnapshottable returns an error if dir has a snapshottable ancestor or descendant.
 func (t *versionedTree) checkNestedSnapshottable(dir uint32, path string) error {
-	if other := t.findSnapshottableDirInSubtree(dir, func(r snapshottableDir) bool { return r.allowed }); other != 0 {
+	isAllowed := func(root snapshottableDir) bool { return root.allowed }
+	if other := t.findSnapshottableDirInSubtree(dir, isAllowed); other != 0 {
 		return nestedSnapshottableError(path, "subdirectory", t.tree.FullPath(other))
 	}
-	for up := t.tree.InodeAt(dir).Parent(); up != 0; up = t.tree.InodeAt(up).Parent() {
-		if root, _ := t.snap.dirs.Get(t.tree.InodeAt(up).ID()); root.allowed {
-			return nestedSnapshottableError(path, "ancestor", t.tree.FullPath(up))
+
+	for ancestor := t.tree.InodeAt(dir).Parent(); ancestor != 0; ancestor = t.tree.InodeAt(ancestor).Parent() {
+		if root, _ := t.snap.dirs.Get(t.tree.InodeAt(ancestor).ID()); root.allowed {
+			return nestedSnapshottableError(path, "ancestor", t.tree.FullPath(ancestor))
 		}
 	}
 	return nil
 }
 
 func nestedSnapshottableError(path, relation, other string) error {
-	return snapshotError("Nested snapshottable directories not allowed: path=%s, the %s %s is already a snapshottable directory.", path, relation, other)
+	return snapshotError("Nested snapshottable directories not allowed: "+
+		"path=%s, the %s %s is already a snapshottable directory.", path, relation, other)
 }
 
 // findSnapshottableDirInSubtree returns a snapshottable directory at or below the given inode that
@@ -38,10 +41,11 @@ func (t *versionedTree) findSnapshottableDirInSubtree(slot uint32, match func(sn
 	if t.snap.subtreeCounts[t.tree.InodeAt(slot).ID()] == (snapshottableCount{}) {
 		return 0
 	}
+
 	var found uint32
 	t.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
-		if r := t.tree.SlotByID(id); match(root) && t.tree.IsAncestorOrSelf(slot, r) {
-			found = r
+		if dir := t.tree.SlotByID(id); match(root) && t.tree.IsAncestorOrSelf(slot, dir) {
+			found = dir
 		}
 		return found == 0
 	})
@@ -53,12 +57,13 @@ func (t *versionedTree) findSnapshottableDirInSubtree(slot uint32, match func(sn
 func (t *versionedTree) adjustSnapshottableDirCounts(slot uint32, delta snapshottableCount) {
 	for ; slot != 0 && delta != (snapshottableCount{}); slot = t.tree.InodeAt(slot).Parent() {
 		id := t.tree.InodeAt(slot).ID()
-		n := t.snap.subtreeCounts[id]
-		n.all, n.withSnapshots = n.all+delta.all, n.withSnapshots+delta.withSnapshots
-		if n == (snapshottableCount{}) {
+		counts := t.snap.subtreeCounts[id]
+		counts.all += delta.all
+		counts.withSnapshots += delta.withSnapshots
+		if counts == (snapshottableCount{}) {
 			delete(t.snap.subtreeCounts, id)
 		} else {
-			t.snap.subtreeCounts[id] = n
+			t.snap.subtreeCounts[id] = counts
 		}
 	}
 }
@@ -81,27 +86,30 @@ func (t *versionedTree) checkNoSnapshotsBelow(slot uint32) error {
 	if t.snap.subtreeCounts[t.tree.InodeAt(slot).ID()].withSnapshots == 0 {
 		return nil
 	}
-	if r := t.findSnapshottableDirInSubtree(slot, t.dirHasSnapshots); r != 0 {
+	if dir := t.findSnapshottableDirInSubtree(slot, t.dirHasSnapshots); dir != 0 {
 		return snapshotError(
 			"The directory %s cannot be deleted since %s is snapshottable and already has snapshots",
 			t.tree.FullPath(slot),
-			t.tree.FullPath(r),
+			t.tree.FullPath(dir),
 		)
 	}
 	return nil
 }
 
-// createSnapshot registers m as a new snapshot of the directory m.root.
-func (t *versionedTree) createSnapshot(m *snapshotEntry) *snapshotEntry {
-	if m.number == 0 {
-		m.number = t.nextSnapshotNumber(m)
+// createSnapshot registers a new snapshot of the directory snapshot.root.
+func (t *versionedTree) createSnapshot(snapshot *snapshotEntry) *snapshotEntry {
+	if snapshot.number == 0 {
+		snapshot.number = t.nextSnapshotNumber(snapshot)
 	}
-	t.setSnapshotCounters(m.number, t.snap.sweepCursor)
-	m.nextInodeID, m.name = t.tree.Counters().NextInode, strings.Clone(m.name) // copy the snapshot's name, which points into the reused edit record
-	root, _ := t.snap.dirs.Get(m.root)
-	t.setSnapshottableDir(m.root, snapshottableDir{root.allowed, append(root.snapshots, m.number)})
-	t.putSnapshot(m)
-	return m
+	t.setSnapshotCounters(snapshot.number, t.snap.sweepCursor)
+	snapshot.nextInodeID = t.tree.Counters().NextInode
+	snapshot.name = strings.Clone(snapshot.name) // the name points into the reused edit record
+
+	root, _ := t.snap.dirs.Get(snapshot.root)
+	numbers := append(root.snapshots, snapshot.number)
+	t.setSnapshottableDir(snapshot.root, snapshottableDir{root.allowed, numbers})
+	t.putSnapshot(snapshot)
+	return snapshot
 }
 
 // putSnapshot adds a snapshot, or replaces the one with the same number.
@@ -119,6 +127,7 @@ func (t *versionedTree) putSnapshot(snapshot *snapshotEntry) {
 			t.snap.window.pointCount++
 		}
 	}
+
 	if snapshot.deleted {
 		t.snap.deleting.Set(snapshot.number, struct{}{})
 	} else {
@@ -126,7 +135,9 @@ func (t *versionedTree) putSnapshot(snapshot *snapshotEntry) {
 	}
 	t.snap.snapshots.Set(snapshot.number, snapshot)
 	t.sum.Add(hashSnapshot(snapshot))
-	if snapshot.inWindow && (snapshot.deleted || t.snap.window.startTxID == 0 || snapshot.pointTxID < t.snap.window.startTxID) {
+
+	start := t.snap.window.startTxID
+	if snapshot.inWindow && (snapshot.deleted || start == 0 || snapshot.pointTxID < start) {
 		t.updateHistoryWindowStart()
 	}
 }
@@ -134,12 +145,13 @@ func (t *versionedTree) putSnapshot(snapshot *snapshotEntry) {
 // allocSnapshotInodeIDPrefix returns an unused value for the high bits of a snapshot's inode IDs.
 func (t *versionedTree) allocSnapshotInodeIDPrefix() uint16 {
 	if t.snap.snapshots.Len() < len(t.snap.numberByIDPrefix)-1 {
-		for k := 1; k < len(t.snap.numberByIDPrefix); k++ {
-			if t.snap.numberByIDPrefix[k] == 0 {
-				return uint16(k)
+		for prefix := 1; prefix < len(t.snap.numberByIDPrefix); prefix++ {
+			if t.snap.numberByIDPrefix[prefix] == 0 {
+				return uint16(prefix)
 			}
 		}
 	}
+
 	t.snap.numberByIDPrefix = append(t.snap.numberByIDPrefix, 0)
 	return uint16(len(t.snap.numberByIDPrefix) - 1)
 }
@@ -150,18 +162,21 @@ func (t *versionedTree) setSnapshottableDir(inodeID uint64, next snapshottableDi
 	if ok {
 		t.sum.Sub(hashSnapshottableDir(inodeID, old))
 	}
+
 	oldCounts, newCounts := old.snapshottableDirCounts(), next.snapshottableDirCounts()
-	t.adjustSnapshottableDirCounts(
-		t.tree.SlotByID(inodeID),
-		snapshottableCount{newCounts.all - oldCounts.all, newCounts.withSnapshots - oldCounts.withSnapshots},
-	)
+	t.adjustSnapshottableDirCounts(t.tree.SlotByID(inodeID), snapshottableCount{
+		all:           newCounts.all - oldCounts.all,
+		withSnapshots: newCounts.withSnapshots - oldCounts.withSnapshots,
+	})
 	if newCounts.all > 0 {
 		t.snap.dirs.Set(inodeID, next)
 		t.sum.Add(hashSnapshottableDir(inodeID, next))
 	}
+
 	t.updateInodeSnapshotFlag(inodeID)
-	if i := t.tree.SlotByID(inodeID); i != 0 { // the parent's cached listing shows the snapshottable flag
-		t.tree.InvalidateCachedListing(t.tree.InodeAt(i).Parent())
+	// The parent's cached listing shows the snapshottable flag.
+	if slot := t.tree.SlotByID(inodeID); slot != 0 {
+		t.tree.InvalidateCachedListing(t.tree.InodeAt(slot).Parent())
 	}
 }
 
@@ -171,33 +186,35 @@ func (t *versionedTree) dropSnapshottableDirsInSubtree(slot uint32) {
 	if t.snap.subtreeCounts[t.tree.InodeAt(slot).ID()].all == 0 {
 		return
 	}
-	var list []uint64
+
+	var dirIDs []uint64
 	t.snap.dirs.Scan(func(id uint64, _ snapshottableDir) bool {
 		if t.tree.IsAncestorOrSelf(slot, t.tree.SlotByID(id)) {
-			list = append(list, id)
+			dirIDs = append(dirIDs, id)
 		}
 		return true
 	})
-	for _, id := range list {
+	for _, id := range dirIDs {
 		t.setSnapshottableDir(id, snapshottableDir{})
 	}
 }
 
 // hashSnapshot returns a snapshot's contribution to the digest.
 func hashSnapshot(snapshot *snapshotEntry) inode.SetHash {
-	bits := uint64(0)
+	flags := uint64(0)
 	if snapshot.captureOpenFiles {
-		bits |= 1
+		flags |= 1
 	}
 	if snapshot.deleted {
-		bits |= 2
+		flags |= 2
 	}
 	if snapshot.pointTxID != 0 {
-		bits |= 4 | snapshot.pointTxID<<3
+		flags |= 4 | snapshot.pointTxID<<3
 	}
 	if snapshot.inWindow {
-		bits |= 1 << 62
+		flags |= 1 << 62
 	}
+
 	return inode.HashRecordForDigest(
 		inode.TagSnapshot,
 		snapshot.number,
@@ -205,7 +222,7 @@ func hashSnapshot(snapshot *snapshotEntry) inode.SetHash {
 		inode.HashString(snapshot.name),
 		uint64(snapshot.time),
 		snapshot.nextInodeID,
-		bits,
+		flags,
 	)
 }
 
@@ -225,8 +242,11 @@ func (s *State) SnapshotCount(dir dfs.InodeID) int {
 	if dir == dfs.RootInodeID {
 		count -= int(s.history.snap.window.pointCount)
 	}
+
+	// A deleted snapshot stays in its directory's list until it is cleaned up or unlinked.
 	for _, number := range s.history.snap.deleting.Keys() {
-		if m, _ := s.history.snap.snapshots.Get(number); m.root == uint64(dir) && m.pointTxID == 0 && !m.isUnlinked() {
+		snapshot, _ := s.history.snap.snapshots.Get(number)
+		if snapshot.root == uint64(dir) && snapshot.pointTxID == 0 && !snapshot.isUnlinked() {
 			count--
 		}
 	}

@@ -32,12 +32,13 @@ type ListedInode struct {
 // StartSubtreeListing starts to list an inode and its descendants. If the inode's path is "", the
 // listing has no paths.
 func StartSubtreeListing(root dfs.InodeID, path string) *SubtreeListing {
-	l := new(SubtreeListing)
+	listing := new(SubtreeListing)
 	if path != "" {
-		l.path = []byte(path)
+		listing.path = []byte(path)
 	}
-	l.root, l.stack = root, []pendingDir{{id: root, pathLen: len(strings.TrimSuffix(path, "/"))}}
-	return l
+	listing.root = root
+	listing.stack = []pendingDir{{id: root, pathLen: len(strings.TrimSuffix(path, "/"))}}
+	return listing
 }
 
 // ListMoreInodes returns up to about limit more inodes, possibly none, and reports whether the
@@ -53,44 +54,57 @@ func (l *SubtreeListing) ListMoreInodes(s *State, limit int) (found []ListedInod
 
 // expandDotSnapshotDir lists the listing's root, a virtual directory, and queues its snapshots.
 func (l *SubtreeListing) expandDotSnapshotDir(s *State) {
-	d := l.stack[0]
+	pending := l.stack[0]
 	l.stack = l.stack[:0]
-	dir, ok := s.history.lookupSnapshotInodeByID(d.id)
+	dir, ok := s.history.lookupSnapshotInodeByID(pending.id)
 	if !ok {
 		return
 	}
-	root, _ := s.Inode(d.id)
-	l.found = append(l.found, ListedInode{l.buildPath(&d), root})
-	for _, m := range slices.Backward(sortSnapshotsByName(s.history.snapshotsInVirtualDir(dir))) {
-		l.pushChild(&d, snapshotInodeID(m.idPrefix, dir.id), m.name)
+
+	root, _ := s.Inode(pending.id)
+	l.found = append(l.found, ListedInode{l.buildPath(&pending), root})
+	for _, snapshot := range slices.Backward(sortSnapshotsByName(s.history.snapshotsInVirtualDir(dir))) {
+		l.pushChild(&pending, snapshotInodeID(snapshot.idPrefix, dir.id), snapshot.name)
 	}
 }
 
-// enterDir is also called for files, which must wait for their turn like directories.
-func (l *SubtreeListing) enterDir(s *State, d *pendingDir, dir snapshotInode) (visit, former bool, err error) {
-	if d.after == "" {
-		path := l.buildPath(d)
+// enterDir lists an inode. It is also called for files, which must wait for their turn like
+// directories.
+func (l *SubtreeListing) enterDir(
+	s *State,
+	pending *pendingDir,
+	dir snapshotInode,
+) (visit, former bool, err error) {
+	if pending.after == "" {
+		path := l.buildPath(pending)
 		l.found = append(l.found, ListedInode{path, s.describeInode(dir)})
 		l.budget -= len(path) / pathBytesPerCost
 	}
 	return s.tree.InodeAt(dir.slot).IsDir(), false, nil
 }
 
-func (l *SubtreeListing) visitChildren(s *State, d *pendingDir, dir snapshotInode, children *childRange) error {
+func (l *SubtreeListing) visitChildren(
+	s *State,
+	pending *pendingDir,
+	dir snapshotInode,
+	children *childRange,
+) error {
 	var list []namedChild
 	var prefix uint16
 	if dir.snapshot != nil {
 		list, prefix = s.history.childrenInSnapshot(dir, children), dir.snapshot.idPrefix
 	} else {
 		list = make([]namedChild, len(children.live))
-		for k, slot := range children.live {
+		for i, slot := range children.live {
 			in := s.tree.InodeAt(slot)
-			list[k] = namedChild{string(s.tree.NameBytes(in)), in.ID()}
+			list[i] = namedChild{string(s.tree.NameBytes(in)), in.ID()}
 		}
 	}
+
+	// Push in reverse, so that the first name is at the top of the stack.
 	slices.SortFunc(list, compareChildNames)
-	for _, c := range slices.Backward(list) {
-		l.pushChild(d, snapshotInodeID(prefix, c.id), c.name)
+	for _, child := range slices.Backward(list) {
+		l.pushChild(pending, snapshotInodeID(prefix, child.id), child.name)
 	}
 	return nil
 }
@@ -100,14 +114,14 @@ func (l *SubtreeListing) pushChild(parent *pendingDir, id dfs.InodeID, name stri
 }
 
 // buildPath returns the path of the next inode in preorder.
-func (l *SubtreeListing) buildPath(d *pendingDir) string {
+func (l *SubtreeListing) buildPath(pending *pendingDir) string {
 	switch {
 	case l.path == nil:
 		return ""
-	case d.pathLen > maxShownPathLen:
-		return reservedInodePath(d.id)
-	case d.name != "":
-		l.path = append(append(l.path[:d.pathLen-len(d.name)-1], '/'), d.name...)
+	case pending.pathLen > maxShownPathLen:
+		return reservedInodePath(pending.id)
+	case pending.name != "":
+		l.path = append(append(l.path[:pending.pathLen-len(pending.name)-1], '/'), pending.name...)
 	}
 	return string(l.path)
 }

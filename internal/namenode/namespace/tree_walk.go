@@ -49,26 +49,31 @@ func (w *treeWalk) Err() error { return w.err }
 
 // step visits about limit inodes, and reports whether the walk has ended. It reads a directory in
 // ranges of about rangeSize children.
-func (w *treeWalk) step(s *State, limit, rangeSize int, v dirVisitor) (done bool) {
+func (w *treeWalk) step(s *State, limit, rangeSize int, visitor dirVisitor) (done bool) {
 	for w.budget = limit; w.budget > 0 && len(w.stack) > 0 && w.err == nil; w.budget -= dirVisitCost {
-		d := w.stack[len(w.stack)-1]
+		pending := w.stack[len(w.stack)-1]
 		w.stack = w.stack[:len(w.stack)-1]
-		dir, ok := w.lookupDir(s, d.id)
+		dir, ok := w.lookupDir(s, pending.id)
 		if !ok {
 			continue
 		}
+
 		var visit, former bool
-		if visit, former, w.err = v.enterDir(s, &d, dir); !visit || w.err != nil {
+		visit, former, w.err = visitor.enterDir(s, &pending, dir)
+		if !visit || w.err != nil {
 			continue
 		}
-		children := s.history.readChildRange(w.slots[:0], dir, d.after, rangeSize, former || dir.snapshot != nil)
+
+		withFormer := former || dir.snapshot != nil
+		children := s.history.readChildRange(w.slots[:0], dir, pending.after, rangeSize, withFormer)
 		w.slots = children.live
 		if children.more {
-			rest := d
+			rest := pending
 			rest.after = children.last
 			w.stack = append(w.stack, rest)
 		}
-		w.err = v.visitChildren(s, &d, dir, &children)
+
+		w.err = visitor.visitChildren(s, &pending, dir, &children)
 		w.budget -= len(children.live) + dirVisitCost*len(children.former)
 	}
 	return len(w.stack) == 0 || w.err != nil
@@ -81,17 +86,18 @@ func (w *treeWalk) lookupDir(s *State, id dfs.InodeID) (dir snapshotInode, ok bo
 		return dir, ok && dir.snapshot != nil
 	}
 	slot := s.tree.LookupLiveInode(id)
-	return snapshotInode{id: uint64(id), slot: slot}, s.tree.IsAncestorOrSelf(s.tree.SlotByID(uint64(w.root)), slot)
+	isInSubtree := s.tree.IsAncestorOrSelf(s.tree.SlotByID(uint64(w.root)), slot)
+	return snapshotInode{id: uint64(id), slot: slot}, isInSubtree
 }
 
 // describeInode returns the attributes of a live inode, or of one in a snapshot.
-func (s *State) describeInode(x snapshotInode) (n Inode) {
-	if x.snapshot == nil {
-		s.copyInodeAttrs(&n, x.slot)
+func (s *State) describeInode(ino snapshotInode) (attrs Inode) {
+	if ino.snapshot == nil {
+		s.copyInodeAttrs(&attrs, ino.slot)
 	} else {
-		s.fillSnapshotInode(&n, x)
+		s.fillSnapshotInode(&attrs, ino)
 	}
-	return n
+	return attrs
 }
 
 // childRange holds a directory's present and former children in a range of names.
@@ -105,8 +111,17 @@ type childRange struct {
 // readChildRange returns the next range of a directory's children after the given name, with about
 // limit of each kind at most. It appends the present ones to buf. A child that moves between the two
 // kinds keeps its name, so consecutive ranges miss nothing even if the directory changes.
-func (t *versionedTree) readChildRange(buf []uint32, dir snapshotInode, after string, limit int, withFormer bool) (r childRange) {
-	name := func(slot uint32) string { return inode.UnsafeString(t.tree.NameBytes(t.tree.InodeAt(slot))) }
+func (t *versionedTree) readChildRange(
+	buf []uint32,
+	dir snapshotInode,
+	after string,
+	limit int,
+	withFormer bool,
+) (page childRange) {
+	name := func(slot uint32) string {
+		return inode.UnsafeString(t.tree.NameBytes(t.tree.InodeAt(slot)))
+	}
+
 	if after == "" && int(t.tree.InodeAt(dir.slot).BlockOrChildCount()) <= limit {
 		t.tree.ForEachChild(dir.slot, func(child uint32) bool { // saves sorting the directory
 			buf = append(buf, child)
@@ -114,31 +129,43 @@ func (t *versionedTree) readChildRange(buf []uint32, dir snapshotInode, after st
 		})
 	} else {
 		var rest int
-		if buf, rest = t.tree.AppendChildPage(buf, dir.slot, after, limit); rest > 0 {
-			r.last, r.more = string([]byte(name(buf[len(buf)-1]))), true
+		buf, rest = t.tree.AppendChildPage(buf, dir.slot, after, limit)
+		if rest > 0 {
+			page.last, page.more = string([]byte(name(buf[len(buf)-1]))), true
 		}
 	}
-	r.live = buf
+	page.live = buf
+
 	if !withFormer || t.snap.childLinks.Len() == 0 {
-		return r
+		return page
 	}
-	former, isCut := t.listFormerChildren(dir.id, after, r.last, limit)
-	if r.former = former; isCut {
-		r.last, r.more = former[len(former)-1].name, true
-		r.live = slices.DeleteFunc(r.live, func(slot uint32) bool { return inode.CompareFileNames(name(slot), r.last) > 0 })
+	former, isCut := t.listFormerChildren(dir.id, after, page.last, limit)
+	page.former = former
+	if isCut {
+		// Both kinds must end at the same name, after which the next range starts.
+		page.last, page.more = former[len(former)-1].name, true
+		page.live = slices.DeleteFunc(page.live, func(slot uint32) bool {
+			return inode.CompareFileNames(name(slot), page.last) > 0
+		})
 	}
-	return r
+	return page
 }
 
 // listFormerChildren returns a directory's entries in childLinks whose names are in (after, last].
 // An empty last means no bound. After limit entries it stops at the next name, and sets isCut.
-func (t *versionedTree) listFormerChildren(dir uint64, after, last string, limit int) (list []snapshotDirEntry, isCut bool) {
-	t.snap.childLinks.Ascend(snapshotDirEntry{dir: dir, name: after, id: math.MaxUint64}, func(l snapshotDirEntry) bool {
-		if l.dir != dir || last != "" && inode.CompareFileNames(l.name, last) > 0 {
+func (t *versionedTree) listFormerChildren(
+	dir uint64,
+	after, last string,
+	limit int,
+) (list []snapshotDirEntry, isCut bool) {
+	start := snapshotDirEntry{dir: dir, name: after, id: math.MaxUint64}
+	t.snap.childLinks.Ascend(start, func(entry snapshotDirEntry) bool {
+		if entry.dir != dir || last != "" && inode.CompareFileNames(entry.name, last) > 0 {
 			return false
 		}
-		if isCut = len(list) >= limit && l.name != list[len(list)-1].name; !isCut {
-			list = append(list, l)
+		isCut = len(list) >= limit && entry.name != list[len(list)-1].name
+		if !isCut {
+			list = append(list, entry)
 		}
 		return !isCut
 	})
@@ -146,15 +173,15 @@ func (t *versionedTree) listFormerChildren(dir uint64, after, last string, limit
 }
 
 // childrenInSnapshot returns the children of a range that dir has in its snapshot, in any order.
-func (t *versionedTree) childrenInSnapshot(dir snapshotInode, r *childRange) (list []namedChild) {
-	for _, slot := range r.live {
+func (t *versionedTree) childrenInSnapshot(dir snapshotInode, page *childRange) (list []namedChild) {
+	for _, slot := range page.live {
 		if in := t.tree.InodeAt(slot); t.hasSameParentAndNameInSnapshot(slot, dir.snapshot) {
 			list = append(list, namedChild{string(t.tree.NameBytes(in)), in.ID()})
 		}
 	}
-	for _, l := range r.former {
-		if t.wasFormerChild(l, dir.slot, dir.snapshot) {
-			list = append(list, namedChild{l.name, l.id})
+	for _, entry := range page.former {
+		if t.wasFormerChild(entry, dir.slot, dir.snapshot) {
+			list = append(list, namedChild{entry.name, entry.id})
 		}
 	}
 	return list
@@ -184,25 +211,32 @@ func StartSubtreeCheck(dir dfs.InodeID, rules SubtreeRules) *SubtreeCheck {
 func (c *SubtreeCheck) CheckMoreInodes(s *State, limit int) bool { return c.step(s, limit, limit, c) }
 
 func (c *SubtreeCheck) enterDir(s *State, _ *pendingDir, dir snapshotInode) (visit, former bool, err error) {
-	n := s.describeInode(dir)
+	attrs := s.describeInode(dir)
 	if c.rules.CheckStickyChild == nil {
-		return true, false, c.rules.CheckDir(&n)
+		return true, false, c.rules.CheckDir(&attrs)
 	}
-	if n.Children == 0 {
+
+	if attrs.Children == 0 {
 		return false, false, nil
 	}
 	inodes, _ := s.tree.QuotaUsage(dir.slot)
-	hasOnlyLeaves := dir.snapshot == nil && inodes == int64(n.Children)+1
-	return !hasOnlyLeaves || n.Mode&dfs.Sticky != 0, false, c.rules.CheckDir(&n)
+	hasOnlyLeaves := dir.snapshot == nil && inodes == int64(attrs.Children)+1
+	return !hasOnlyLeaves || attrs.Mode&dfs.Sticky != 0, false, c.rules.CheckDir(&attrs)
 }
 
-func (c *SubtreeCheck) visitChildren(s *State, _ *pendingDir, dir snapshotInode, children *childRange) error {
+func (c *SubtreeCheck) visitChildren(
+	s *State,
+	_ *pendingDir,
+	dir snapshotInode,
+	children *childRange,
+) error {
 	parent := s.describeInode(dir)
 	isSticky := c.rules.CheckStickyChild != nil && parent.Mode&dfs.Sticky != 0
 	for _, slot := range children.live {
 		in := s.tree.InodeAt(slot)
 		if isSticky {
-			if err := c.rules.CheckStickyChild(&parent, new(s.describeInode(snapshotInode{slot: slot}))); err != nil {
+			child := new(s.describeInode(snapshotInode{slot: slot}))
+			if err := c.rules.CheckStickyChild(&parent, child); err != nil {
 				return err
 			}
 		}
@@ -210,9 +244,11 @@ func (c *SubtreeCheck) visitChildren(s *State, _ *pendingDir, dir snapshotInode,
 			c.pushChild(dir, in.ID())
 		}
 	}
-	for _, l := range children.former {
-		if s.history.wasFormerChild(l, dir.slot, dir.snapshot) && s.tree.InodeAt(s.tree.SlotByID(l.id)).IsDir() {
-			c.pushChild(dir, l.id)
+
+	for _, entry := range children.former {
+		if s.history.wasFormerChild(entry, dir.slot, dir.snapshot) &&
+			s.tree.InodeAt(s.tree.SlotByID(entry.id)).IsDir() {
+			c.pushChild(dir, entry.id)
 		}
 	}
 	return nil

@@ -60,31 +60,42 @@ func (l *UndoBlockList) EncodeOrDecode(c *op.Coder) {
 // it. It skips inodes that the op created. An inode that is in no directory is saved without a
 // parent.
 func (t *versionedTree) addInodeToUndoRecord(slot uint32) {
-	in, b := t.tree.InodeAt(slot), &t.undo
-	if t.snap.window.startTxID == 0 || in.ID() >= b.nextInodeID || in.ID() == b.lastInode {
+	in, undo := t.tree.InodeAt(slot), &t.undo
+	if t.snap.window.startTxID == 0 || in.ID() >= undo.nextInodeID || in.ID() == undo.lastInode {
 		return
 	}
-	b.lastInode = in.ID()
-	r := op.VersionRecord{Inode: in.ID(), Name: inode.UnsafeString(t.tree.NameBytes(in)), Mode: uint16(in.Perm()), Policy: in.StoragePolicy(),
-		Owner: t.tree.OwnerName(in), Group: t.tree.GroupName(in), ModTime: in.ModTime(), AccessTime: in.AccessTime()}
-	r.Since, _ = t.snap.moved.Get(in.ID())
-	if in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
-		r.Parent = t.tree.InodeAt(in.Parent()).ID()
+	undo.lastInode = in.ID()
+
+	record := op.VersionRecord{
+		Inode:      in.ID(),
+		Name:       inode.UnsafeString(t.tree.NameBytes(in)),
+		Mode:       uint16(in.Perm()),
+		Policy:     in.StoragePolicy(),
+		Owner:      t.tree.OwnerName(in),
+		Group:      t.tree.GroupName(in),
+		ModTime:    in.ModTime(),
+		AccessTime: in.AccessTime(),
 	}
+	record.Since, _ = t.snap.moved.Get(in.ID())
+	if in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
+		record.Parent = t.tree.InodeAt(in.Parent()).ID()
+	}
+
 	if in.IsDir() {
-		r.Children = in.BlockOrChildCount()
+		record.Children = in.BlockOrChildCount()
 	} else {
-		r.Replication = in.Redundancy()
-		r.BlockSize = in.BlockSize()
-		r.Length = in.Size()
+		record.Replication = in.Redundancy()
+		record.BlockSize = in.BlockSize()
+		record.Length = in.Size()
 	}
 	if in.HasFlag(inode.FlagACL) {
-		r.ACL = t.tree.ACL(in.ID())
+		record.ACL = t.tree.ACL(in.ID())
 	}
 	if in.HasFlag(inode.FlagXAttr) {
-		r.XAttrs = t.tree.XAttrs(in.ID())
+		record.XAttrs = t.tree.XAttrs(in.ID())
 	}
-	b.add(&r)
+
+	undo.add(&record)
 }
 
 // addOpenFilesToUndoRecord adds the open files under a deleted directory to the undo record,
@@ -93,11 +104,12 @@ func (t *versionedTree) addOpenFilesToUndoRecord(dir uint32) {
 	if in := t.tree.InodeAt(dir); !in.IsDir() || in.BlockOrChildCount() == 0 || t.tree.NumOpenFiles() == 0 {
 		return
 	}
+
 	// To find the deleted open files, scan the subtree or all open files, whichever is smaller.
 	if slots, all := t.tree.ListSubtree(dir, t.tree.NumOpenFiles()); all {
-		for _, i := range slots {
-			if t.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
-				t.addInodeToUndoRecord(i)
+		for _, slot := range slots {
+			if t.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
+				t.addInodeToUndoRecord(slot)
 			}
 		}
 		return
@@ -116,50 +128,54 @@ func (t *versionedTree) addBlockListToUndoRecord(slot uint32) {
 	if t.snap.window.startTxID == 0 || in.ID() >= t.undo.nextInodeID {
 		return
 	}
-	r := UndoBlockList{File: in.ID()}
+
+	record := UndoBlockList{File: in.ID()}
 	canSeal := !in.IsStriped() && t.canSealBlocks()
 	t.tree.WalkBlocks(slot, func(ref uint32) bool {
-		b := t.tree.BlockAt(ref)
-		r.Blocks = append(r.Blocks, b.ID())
-		if canSeal && b.Size() < in.BlockSize() && ref != t.tree.LastBlockRef(slot) {
-			t.sealBlock(b.ID())
+		block := t.tree.BlockAt(ref)
+		record.Blocks = append(record.Blocks, block.ID())
+		if canSeal && block.Size() < in.BlockSize() && ref != t.tree.LastBlockRef(slot) {
+			t.sealBlock(block.ID())
 		}
 		return true
 	})
+
 	// A pending copy-on-truncate may never complete, so record the original block, not the copy.
-	if source, ok := t.snap.truncateSources.Get(in.ID()); ok && len(r.Blocks) > 0 {
-		r.Blocks[len(r.Blocks)-1] = source
+	if source, ok := t.snap.truncateSources.Get(in.ID()); ok && len(record.Blocks) > 0 {
+		record.Blocks[len(record.Blocks)-1] = source
 	}
-	t.undo.add(&r)
+	t.undo.add(&record)
 }
 
 // AppendUndoRecord appends the last op's undo record to dst: the op's time, the next free inode ID
 // before it, and the inodes' previous versions. It appends nothing if the op changed nothing.
 func (s *State) AppendUndoRecord(dst []byte) []byte {
-	b := &s.history.undo
-	if b.n == 0 && b.nextInodeID == s.tree.Counters().NextInode || s.history.snap.window.startTxID == 0 {
+	undo := &s.history.undo
+	if undo.n == 0 && undo.nextInodeID == s.tree.Counters().NextInode || s.history.snap.window.startTxID == 0 {
 		return dst
 	}
-	c := op.Coder{Data: dst}
-	c.EncodeOrDecodeArrayLen(2 + b.n)
-	op.EncodeOrDecodeInt(&c, &b.time)
-	op.EncodeOrDecodeUint(&c, &b.nextInodeID)
-	return append(c.Data, b.c.Data...)
+
+	coder := op.Coder{Data: dst}
+	coder.EncodeOrDecodeArrayLen(2 + undo.n)
+	op.EncodeOrDecodeInt(&coder, &undo.time)
+	op.EncodeOrDecodeUint(&coder, &undo.nextInodeID)
+	return append(coder.Data, undo.c.Data...)
 }
 
 // DecodeUndoRecord calls fn for each entry of an undo record, which holds the state of inodes
 // before an op changed them. The entries share memory with rec.
 func DecodeUndoRecord(rec []byte, fn func(record any)) (time int64, nextInodeID uint64, err error) {
-	c := op.Coder{Data: rec, Decoding: true}
-	n := c.EncodeOrDecodeArrayLen(0)
-	op.EncodeOrDecodeInt(&c, &time)
-	op.EncodeOrDecodeUint(&c, &nextInodeID)
-	for i := 2; i < n && !c.Failed; i++ {
-		if r := ReadSnapshotRecord(&c); fn != nil {
-			fn(r)
+	coder := op.Coder{Data: rec, Decoding: true}
+	length := coder.EncodeOrDecodeArrayLen(0)
+	op.EncodeOrDecodeInt(&coder, &time)
+	op.EncodeOrDecodeUint(&coder, &nextInodeID)
+	for i := 2; i < length && !coder.Failed; i++ {
+		if entry := ReadSnapshotRecord(&coder); fn != nil {
+			fn(entry)
 		}
 	}
-	if c.Failed || c.Remaining() > 0 {
+
+	if coder.Failed || coder.Remaining() > 0 {
 		return 0, 0, dfs.Errorf(dfs.Corrupt, "namespace: corrupt undo record")
 	}
 	return time, nextInodeID, nil

@@ -96,10 +96,10 @@ func checkImageFeatureLevel(src dfs.SectionSource) error {
 }
 
 func (s *State) validateUpgradeOp(o *op.Upgrade) error {
-	u := s.Upgrade()
+	upgrade := s.Upgrade()
 	switch o.Action {
 	case op.UpgradePrepare, op.UpgradePrepareImport:
-		if u.InProgress() {
+		if upgrade.InProgress() {
 			return errConflict
 		}
 		return s.validateNewRestorePoint("")
@@ -109,15 +109,17 @@ func (s *State) validateUpgradeOp(o *op.Upgrade) error {
 		}
 		return nil
 	case op.UpgradeFinalize:
-		if !u.InProgress() {
+		if !upgrade.InProgress() {
 			return errConflict
 		}
 		return nil
 	case op.UpgradeRollback:
-		if !u.InProgress() || u.Imported {
+		if !upgrade.InProgress() || upgrade.Imported {
 			return errConflict
 		}
-		if c := s.tree.Counters(); c.NextBlock+rollbackBlockJump > inode.MaxBlockID || c.NextGenStamp+rollbackStampJump > inode.MaxGenStamp {
+		counters := s.tree.Counters()
+		if counters.NextBlock+rollbackBlockJump > inode.MaxBlockID ||
+			counters.NextGenStamp+rollbackStampJump > inode.MaxGenStamp {
 			return dfs.Errorf(dfs.Other, "no block ids or generation stamps are left for a rollback")
 		}
 		return nil
@@ -129,14 +131,15 @@ func (s *State) applyUpgradeOp(o *op.Upgrade) (any, error) {
 	if err := s.validateUpgradeOp(o); err != nil {
 		return nil, err
 	}
-	r := &op.SnapshotResult{DeleteResult: op.DeleteResult{OK: true}}
+
+	result := &op.SnapshotResult{DeleteResult: op.DeleteResult{OK: true}}
 	switch o.Action {
 	case op.UpgradePrepare:
-		s.prepareUpgrade(o.Head, r)
+		s.prepareUpgrade(o.Head, result)
 	case op.UpgradeNextImportedStamp:
 		return s.newImportedGenStamp(), nil
 	case op.UpgradePrepareImport:
-		s.prepareUpgrade(o.Head, r)
+		s.prepareUpgrade(o.Head, result)
 		s.setNumericSetting(importedKey, 1)
 		s.raiseFeatureLevel(o.Level)
 	case op.UpgradeFinalize:
@@ -144,14 +147,18 @@ func (s *State) applyUpgradeOp(o *op.Upgrade) (any, error) {
 			s.recheckConcatenatedBlocks()
 		}
 		s.raiseFeatureLevel(o.Level)
-		s.endUpgrade(finalizedKey, r)
+		s.endUpgrade(finalizedKey, result)
 	case op.UpgradeRollback:
-		c := s.tree.Counters()
-		s.tree.AdvanceIDCounters(dfs.BlockID(c.NextBlock+rollbackBlockJump), dfs.GenStamp(c.NextGenStamp+rollbackStampJump))
-		s.epochs.startNextEpoch(s.epochs.current.Number+protocol.RollbackEpochJump, s.history.txID, s.tree.Counters(), s.tree.Counters())
-		s.endUpgrade(rolledBackKey, r)
+		counters := s.tree.Counters()
+		s.tree.AdvanceIDCounters(
+			dfs.BlockID(counters.NextBlock+rollbackBlockJump),
+			dfs.GenStamp(counters.NextGenStamp+rollbackStampJump),
+		)
+		epoch := s.epochs.current.Number + protocol.RollbackEpochJump
+		s.epochs.startNextEpoch(epoch, s.history.txID, s.tree.Counters(), s.tree.Counters())
+		s.endUpgrade(rolledBackKey, result)
 	}
-	return r, nil
+	return result, nil
 }
 
 func (s *State) raiseFeatureLevel(level feature.Level) {
@@ -162,11 +169,11 @@ func (s *State) raiseFeatureLevel(level feature.Level) {
 }
 
 // prepareUpgrade creates the restore point that keeps the current blocks.
-func (s *State) prepareUpgrade(head op.Head, r *op.SnapshotResult) {
+func (s *State) prepareUpgrade(head op.Head, result *op.SnapshotResult) {
 	// The upgrade suspends the cleanup of older snapshots, which must not stop halfway.
-	s.cleanUpDeletedSnapshots(math.MaxInt, &r.DeleteResult)
-	r.DedupParityGroups()
-	r.Pending = s.HasPendingDeletes()
+	s.cleanUpDeletedSnapshots(math.MaxInt, &result.DeleteResult)
+	result.DedupParityGroups()
+	result.Pending = s.HasPendingDeletes()
 
 	s.history.createRestorePoint(&op.DirSnapshot{Head: head}, UpgradePoint)
 	s.setNumericSetting(nextBlockKey, s.tree.Counters().NextBlock)
@@ -188,28 +195,36 @@ func (s *State) saveOpenBlock(fileID uint64) {
 	if last == 0 || s.tree.BlockAt(last).State() != protocol.BlockUnderConstruction {
 		return
 	}
-	v := s.history.copyInodeForSnapshot(slot, s.history.upgradePointNumber())
+
+	version := s.history.copyInodeForSnapshot(slot, s.history.upgradePointNumber())
 	s.tree.WalkBlocks(slot, func(ref uint32) bool {
-		v.blocks = append(v.blocks, s.tree.BlockAt(ref).ID())
+		version.blocks = append(version.blocks, s.tree.BlockAt(ref).ID())
 		return true
 	})
-	s.history.addInodeVersion(slot, v)
+	s.history.addInodeVersion(slot, version)
 }
 
 // RollBackUpgrade turns the namespace of the moment of prepare into the one that follows a
 // rollback. The result depends on nothing else, so it is the same on every NameNode. The files that
 // were open are handed to lease recovery.
 func (s *State) RollBackUpgrade() error {
-	u := s.Upgrade()
-	head, txid := op.Head{Time: u.StartTime}, u.TxID+protocol.RollbackTxIDJump
+	upgrade := s.Upgrade()
+	head, txid := op.Head{Time: upgrade.StartTime}, upgrade.TxID+protocol.RollbackTxIDJump
 	ops := []op.Op{&op.Upgrade{Head: head, Action: op.UpgradeRollback}}
-	for _, f := range s.ListOpenFiles(0, s.tree.NumOpenFiles()) {
-		if f.Holder != RecoveryHolder {
-			ops = append(ops, &op.ReassignLease{Head: head, File: f.ID, OldHolder: strings.Clone(f.Holder), Holder: RecoveryHolder})
+	for _, file := range s.ListOpenFiles(0, s.tree.NumOpenFiles()) {
+		if file.Holder != RecoveryHolder {
+			ops = append(ops, &op.ReassignLease{
+				Head:      head,
+				File:      file.ID,
+				OldHolder: strings.Clone(file.Holder),
+				Holder:    RecoveryHolder,
+			})
 		}
 	}
+
 	for i, o := range ops {
-		if _, err := s.Apply(txid, op.Encode(nil, o)); err != nil && i == 0 { // the others fail for deleted files
+		// Only the rollback itself must succeed. Reassigning a lease fails for a deleted file.
+		if _, err := s.Apply(txid, op.Encode(nil, o)); err != nil && i == 0 {
 			return err
 		}
 	}
@@ -218,8 +233,9 @@ func (s *State) RollBackUpgrade() error {
 
 // endUpgrade records the upgrade under outcomeKey, and deletes everything that prepareUpgrade has
 // saved.
-func (s *State) endUpgrade(outcomeKey string, r *op.SnapshotResult) {
+func (s *State) endUpgrade(outcomeKey string, result *op.SnapshotResult) {
 	s.setNumericSetting(outcomeKey, uint64(s.Upgrade().TxID))
+
 	var keys []string
 	s.tree.ForEachSetting(upgradePrefix, func(key, _ string) bool {
 		keys = append(keys, key)
@@ -228,7 +244,8 @@ func (s *State) endUpgrade(outcomeKey string, r *op.SnapshotResult) {
 	for _, key := range keys {
 		s.tree.SetClusterSetting(key, "")
 	}
-	s.deleteSnapshot(s.history.restorePointByName(UpgradePoint), r)
+
+	s.deleteSnapshot(s.history.restorePointByName(UpgradePoint), result)
 }
 
 // upgradePointNumber returns the snapshot number of the upgrade's restore point, or 0.
@@ -249,14 +266,15 @@ func (t *versionedTree) nextSnapshotToCleanUp() uint64 {
 // unlinkSnapshot deletes a directory snapshot and removes it from its directory at once, so that
 // the directory can be deleted before the snapshot is cleaned up. A newer restore point must keep
 // the directory's inode until then; snapshots are cleaned up oldest first.
-func (t *versionedTree) unlinkSnapshot(m *snapshotEntry) {
-	next := *m
-	next.deleted, next.name = true, ""
-	t.putSnapshot(&next)
-	dir, _ := t.snap.dirs.Get(m.root)
-	dir.snapshots = removeFromSortedList(dir.snapshots, m.number)
-	t.setSnapshottableDir(m.root, dir)
-	t.rechargeRetainedInodes(m.number)
+func (t *versionedTree) unlinkSnapshot(snapshot *snapshotEntry) {
+	unlinked := *snapshot
+	unlinked.deleted, unlinked.name = true, ""
+	t.putSnapshot(&unlinked)
+
+	dir, _ := t.snap.dirs.Get(snapshot.root)
+	dir.snapshots = removeFromSortedList(dir.snapshots, snapshot.number)
+	t.setSnapshottableDir(snapshot.root, dir)
+	t.rechargeRetainedInodes(snapshot.number)
 }
 
 // isUnlinked reports whether unlinkSnapshot has deleted the snapshot.
@@ -264,15 +282,15 @@ func (e *snapshotEntry) isUnlinked() bool { return e.deleted && e.name == "" }
 
 // rechargeRetainedInodes updates the quotas to which a snapshot's deleted files are charged.
 func (t *versionedTree) rechargeRetainedInodes(number uint64) {
-	t.snap.versionEnds.Ascend(versionEnd{until: number}, func(e versionEnd) bool {
-		if e.until != number {
+	t.snap.versionEnds.Ascend(versionEnd{until: number}, func(end versionEnd) bool {
+		if end.until != number {
 			return false
 		}
-		shadowID, _ := t.snap.shadowFiles.Get(e.id)
-		for _, id := range []uint64{e.id, shadowID} {
+		shadowID, _ := t.snap.shadowFiles.Get(end.id)
+		for _, id := range []uint64{end.id, shadowID} {
 			if slot := t.tree.SlotByID(id); slot != 0 && t.tree.InodeAt(slot).IsDeletedButRetained() {
 				t.tree.StopRetainingForSnapshot(slot)
-				t.chargeTruncatedBlocksToQuota(e.id, slot)
+				t.chargeTruncatedBlocksToQuota(end.id, slot)
 			}
 		}
 		return true
