@@ -18,27 +18,41 @@ import (
 )
 
 // LocalBlockChecksum computes the result of BLOCK_CHECKSUM from a local replica.
-func (re *Reconstructor) LocalBlockChecksum(ctx context.Context, q *datatransfer.ChecksumRequest) (_ *datatransfer.ChecksumResult, err error) {
-	if q.Kind == datatransfer.ChecksumSHA256 {
-		own, err := re.hashLocalReplica(ctx, q.Block.Block)
-		return &datatransfer.ChecksumResult{Kind: q.Kind, Type: own.Checksum, BytesPerCRC: uint32(own.BytesPer), Sum: own.Digest[:]}, err
+func (re *Reconstructor) LocalBlockChecksum(
+	ctx context.Context, req *datatransfer.ChecksumRequest,
+) (_ *datatransfer.ChecksumResult, err error) {
+	if req.Kind == datatransfer.ChecksumSHA256 {
+		own, err := re.hashLocalReplica(ctx, req.Block.Block)
+		return &datatransfer.ChecksumResult{
+			Kind:        req.Kind,
+			Type:        own.Checksum,
+			BytesPerCRC: uint32(own.BytesPer),
+			Sum:         own.Digest[:],
+		}, err
 	}
-	length := q.Block.Length
+
+	length := req.Block.Length
 	if length == 0 { // a requested length of 0 means the whole block
 		length = -1
 	}
+
 	var sum blockstore.BlockChecksum
-	if q.Kind == datatransfer.ChecksumComposite {
-		sum, err = re.store.CompositeCRC(ctx, q.Block.Block, length, q.StripeLength)
+	if req.Kind == datatransfer.ChecksumComposite {
+		sum, err = re.store.CompositeCRC(ctx, req.Block.Block, length, req.StripeLength)
 	} else {
-		sum, err = re.store.MD5(ctx, q.Block.Block, length)
+		sum, err = re.store.MD5(ctx, req.Block.Block, length)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	return &datatransfer.ChecksumResult{
-		BytesPerCRC: uint32(sum.BytesPerChecksum), CRCPerBlock: uint64(sum.ChecksumsPerBlock), Sum: sum.Sum,
-		Type: sum.Type, Kind: q.Kind, StripeLength: q.StripeLength,
+		BytesPerCRC:  uint32(sum.BytesPerChecksum),
+		CRCPerBlock:  uint64(sum.ChecksumsPerBlock),
+		Sum:          sum.Sum,
+		Type:         sum.Type,
+		Kind:         req.Kind,
+		StripeLength: req.StripeLength,
 	}, nil
 }
 
@@ -46,44 +60,50 @@ func (re *Reconstructor) LocalBlockChecksum(ctx context.Context, q *datatransfer
 // fails if the checksum's length does not fit the request.
 func (re *Reconstructor) fetchReplicaChecksum(
 	ctx context.Context,
-	q *datatransfer.ChecksumRequest,
+	req *datatransfer.ChecksumRequest,
 	location *protocol.Target,
 	timeout time.Duration,
 ) (*datatransfer.ChecksumResult, error) {
 	if location.Node.UUID == re.node.ID().UUID {
-		return re.LocalBlockChecksum(ctx, q)
+		return re.LocalBlockChecksum(ctx, req)
 	}
+
 	nc, err := re.dial(ctx, location, timeout)
 	if err != nil {
 		return nil, err
 	}
 	defer re.node.CloseConn(nc)
-	stop := context.AfterFunc(ctx, func() { _ = nc.Close() }) // closing the connection interrupts a blocked read
+
+	// Closing the connection interrupts a blocked read.
+	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	if err := nc.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
 	}
-	c := datatransfer.NewConn(nc)
-	defer c.ReleaseBuffer()
-	resp, err := c.Call(q)
+
+	conn := datatransfer.NewConn(nc)
+	defer conn.ReleaseBuffer()
+	resp, err := conn.Call(req)
 	if err == nil {
 		err = resp.Err()
 	}
 	if err != nil {
 		return nil, err
 	}
-	size := int64(md5.Size)
-	if q.Kind == datatransfer.ChecksumSHA256 {
-		size = sha256.Size
+
+	wantSize := int64(md5.Size)
+	if req.Kind == datatransfer.ChecksumSHA256 {
+		wantSize = sha256.Size
 	}
-	if q.Kind == datatransfer.ChecksumComposite {
-		size = 4
-		if q.StripeLength > 0 {
-			size *= (q.Block.Length + q.StripeLength - 1) / q.StripeLength
+	if req.Kind == datatransfer.ChecksumComposite {
+		wantSize = 4
+		if req.StripeLength > 0 {
+			wantSize *= (req.Block.Length + req.StripeLength - 1) / req.StripeLength
 		}
 	}
-	if resp.Checksum == nil || int64(len(resp.Checksum.Sum)) != size {
-		return nil, fmt.Errorf("datanode: %s returned no checksum of %d bytes for %v", location.Node.TransferAddr(), size, q.Block.Block)
+	if resp.Checksum == nil || int64(len(resp.Checksum.Sum)) != wantSize {
+		return nil, fmt.Errorf("datanode: %s returned no checksum of %d bytes for %v",
+			location.Node.TransferAddr(), wantSize, req.Block.Block)
 	}
 	return resp.Checksum, nil
 }
@@ -91,15 +111,15 @@ func (re *Reconstructor) fetchReplicaChecksum(
 // fetchChecksumFromAnyReplica tries each location in turn and returns the first checksum it gets.
 func (re *Reconstructor) fetchChecksumFromAnyReplica(
 	ctx context.Context,
-	q *datatransfer.ChecksumRequest,
+	req *datatransfer.ChecksumRequest,
 	locations []protocol.Target,
 	timeout time.Duration,
 ) (*datatransfer.ChecksumResult, error) {
-	errs := []error{fmt.Errorf("datanode: no DataNode returned the checksum of %v", q.Block.Block)}
+	errs := []error{fmt.Errorf("datanode: no DataNode returned the checksum of %v", req.Block.Block)}
 	for i := range locations {
-		r, err := re.fetchReplicaChecksum(ctx, q, &locations[i], timeout)
+		result, err := re.fetchReplicaChecksum(ctx, req, &locations[i], timeout)
 		if err == nil {
-			return r, nil
+			return result, nil
 		}
 		errs = append(errs, err)
 	}
@@ -122,110 +142,134 @@ const (
 
 // BlockGroupChecksum computes the result of BLOCK_GROUP_CHECKSUM. It fetches the checksums of all
 // data blocks concurrently, and reconstructs any block that is unavailable.
-func (re *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer.GroupChecksumRequest) (*datatransfer.ChecksumResult, error) {
-	stripe, p := &protocol.Stripe{Policy: *q.Policy, Group: q.Group.Block}, q.Policy
-	requested := dfs.Block{ID: q.Group.ID, GenStamp: q.Group.GenStamp, Length: q.Length}
-	if !requested.ID.IsStriped() || requested.ID.Index() != 0 || q.Length <= 0 || q.Length > q.Group.Length {
-		return nil, dfs.Errorf(
-			dfs.IllegalArgument,
+func (re *Reconstructor) BlockGroupChecksum(
+	ctx context.Context, req *datatransfer.GroupChecksumRequest,
+) (*datatransfer.ChecksumResult, error) {
+	stripe, policy := &protocol.Stripe{Policy: *req.Policy, Group: req.Group.Block}, req.Policy
+	requested := dfs.Block{ID: req.Group.ID, GenStamp: req.Group.GenStamp, Length: req.Length}
+	isGroupID := requested.ID.IsStriped() && requested.ID.Index() == 0
+	if !isGroupID || req.Length <= 0 || req.Length > req.Group.Length {
+		return nil, dfs.Errorf(dfs.IllegalArgument,
 			"checksum requested for %d bytes of block group %v, which has only %d",
-			q.Length,
-			q.Group.Block,
-			q.Group.Length,
-		)
+			req.Length, req.Group.Block, req.Group.Length)
 	}
-	if cell := int64(p.CellSize); cell%cellAlignment != 0 || q.Kind == datatransfer.ChecksumComposite && p.InternalBlockLength(q.Length, 0)/cell > maxCells {
-		return nil, dfs.Errorf(
-			dfs.IllegalArgument,
-			"checksum requested for %d bytes in cells of %d: a cell is a multiple of %d bytes, and an internal block has at most %d cells",
-			q.Length,
-			cell,
-			cellAlignment,
-			maxCells,
-		)
+
+	cell := int64(policy.CellSize)
+	isComposite := req.Kind == datatransfer.ChecksumComposite
+	if cell%cellAlignment != 0 || isComposite && policy.InternalBlockLength(req.Length, 0)/cell > maxCells {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "checksum requested for %d bytes in cells of %d: "+
+			"a cell is a multiple of %d bytes, and an internal block has at most %d cells",
+			req.Length, cell, cellAlignment, maxCells)
 	}
-	units, tokens := make([]protocol.BlockSource, p.TotalUnits()), make([]*dfs.Token, dfs.MaxBlocksInGroup)
-	for i := range units {
-		units[i].Block = p.InternalBlock(stripe.Group, i)
+
+	// Arrange the client's locations and tokens by block index.
+	blocks := make([]protocol.BlockSource, policy.TotalUnits())
+	tokens := make([]*dfs.Token, dfs.MaxBlocksInGroup)
+	for i := range blocks {
+		blocks[i].Block = policy.InternalBlock(stripe.Group, i)
 	}
-	for _, u := range q.Locations {
-		units[u.Index].Targets = append(units[u.Index].Targets, protocol.Target{Node: u.Node})
-		tokens[u.Index] = u.Token
+	for _, loc := range req.Locations {
+		blocks[loc.Index].Targets = append(blocks[loc.Index].Targets, protocol.Target{Node: loc.Node})
+		tokens[loc.Index] = loc.Token
 	}
+
 	request := func(i int) *datatransfer.ChecksumRequest {
-		r := &datatransfer.ChecksumRequest{Block: re.blockRefWithReadToken(p.InternalBlock(requested, i), tokens), Kind: q.Kind}
-		if q.Kind == datatransfer.ChecksumComposite {
-			r.StripeLength = int64(p.CellSize)
+		blockReq := &datatransfer.ChecksumRequest{
+			Block: re.blockRefWithReadToken(policy.InternalBlock(requested, i), tokens),
+			Kind:  req.Kind,
 		}
-		return r
+		if isComposite {
+			blockReq.StripeLength = int64(policy.CellSize)
+		}
+		return blockReq
 	}
-	sums := make([]*datatransfer.ChecksumResult, p.RequiredBlocks(q.Length))
+
+	sums := make([]*datatransfer.ChecksumResult, policy.RequiredBlocks(req.Length))
 	var wg sync.WaitGroup
 	for i := range sums {
 		wg.Go(func() {
 			var err error
-			if sums[i], err = re.fetchChecksumFromAnyReplica(ctx, request(i), units[i].Targets, re.cfg.Striped.ChecksumTimeout); err != nil {
-				re.cfg.Log.Info("reconstructing an internal block to compute its block group's checksum", "block", units[i].Block.String(), "err", err)
+			timeout := re.cfg.Striped.ChecksumTimeout
+			sums[i], err = re.fetchChecksumFromAnyReplica(ctx, request(i), blocks[i].Targets, timeout)
+			if err != nil {
+				re.cfg.Log.Info("reconstructing an internal block to compute its block group's checksum",
+					"block", blocks[i].Block.String(), "err", err)
 			}
 		})
 	}
 	wg.Wait()
+
+	// Reconstruct each data block that returned no checksum from the rest of the group.
 	var sources, unavailable []protocol.BlockSource
-	for i, u := range units {
+	for i, block := range blocks {
 		if i < len(sums) && sums[i] == nil {
-			unavailable = append(unavailable, u)
+			unavailable = append(unavailable, block)
 		} else {
-			sources = append(sources, u)
+			sources = append(sources, block)
 		}
 	}
-	for _, u := range unavailable {
-		i := u.Block.ID.Index()
+
+	for _, block := range unavailable {
+		i := block.Block.ID.Index()
 		var err error
-		if sums[i], err = re.computeLostInternalBlockChecksum(ctx, stripe, request(i), sources, tokens); err != nil {
+		sums[i], err = re.computeLostInternalBlockChecksum(ctx, stripe, request(i), sources, tokens)
+		if err != nil {
 			return nil, err
 		}
 	}
-	return combineBlockChecksums(q, sums)
+	return combineBlockChecksums(req, sums)
 }
 
 // computeLostInternalBlockChecksum computes the checksum of a lost internal block, which it
 // reconstructs and validates but does not store.
 func (re *Reconstructor) computeLostInternalBlockChecksum(
 	ctx context.Context,
-	s *protocol.Stripe,
-	q *datatransfer.ChecksumRequest,
+	stripe *protocol.Stripe,
+	req *datatransfer.ChecksumRequest,
 	sources []protocol.BlockSource,
 	tokens []*dfs.Token,
-) (r *datatransfer.ChecksumResult, err error) {
-	g, err := newStripedDecoder(s, q.Block.Block, sources)
+) (result *datatransfer.ChecksumResult, err error) {
+	dec, err := newStripedDecoder(stripe, req.Block.Block, sources)
 	if err != nil {
 		return nil, err
 	}
+
 	re.activeReaders.Add(1)
 	defer re.activeReaders.Add(-1)
-	sum, err := re.probeChecksumType(ctx, g, tokens)
+
+	sum, err := re.probeChecksumType(ctx, dec, tokens)
 	if err != nil {
 		return nil, err
 	}
+
 	re.counters.Striped.Checksums.Add(1)
-	err = re.decodeToReader(ctx, g, sum, tokens, func(d *Reader) (err error) {
-		r, err = d.computeChecksum(q)
+	err = re.decodeToReader(ctx, dec, sum, tokens, func(r *Reader) (err error) {
+		result, err = r.computeChecksum(req)
 		return err
 	})
-	return r, err
+	return result, err
 }
 
 // combineBlockChecksums computes a block group's checksum from those of its data blocks.
-func combineBlockChecksums(q *datatransfer.GroupChecksumRequest, sums []*datatransfer.ChecksumResult) (*datatransfer.ChecksumResult, error) {
-	r := &datatransfer.ChecksumResult{BytesPerCRC: sums[0].BytesPerCRC, CRCPerBlock: sums[0].CRCPerBlock, Type: sums[0].Type, Kind: q.Kind}
-	var all []byte
-	for i, s := range sums {
-		if s.BytesPerCRC != r.BytesPerCRC || s.Type != r.Type {
-			return nil, dfs.Errorf(dfs.Corrupt, "internal blocks 0 and %d of block group %v have different checksum types", i, q.Group.Block)
-		}
-		all = append(all, s.Sum...)
+func combineBlockChecksums(
+	req *datatransfer.GroupChecksumRequest, sums []*datatransfer.ChecksumResult,
+) (*datatransfer.ChecksumResult, error) {
+	result := &datatransfer.ChecksumResult{
+		BytesPerCRC: sums[0].BytesPerCRC,
+		CRCPerBlock: sums[0].CRCPerBlock,
+		Type:        sums[0].Type,
+		Kind:        req.Kind,
 	}
-	if q.Kind != datatransfer.ChecksumComposite {
+	var all []byte
+	for i, sum := range sums {
+		if sum.BytesPerCRC != result.BytesPerCRC || sum.Type != result.Type {
+			return nil, dfs.Errorf(dfs.Corrupt,
+				"internal blocks 0 and %d of block group %v have different checksum types", i, req.Group.Block)
+		}
+		all = append(all, sum.Sum...)
+	}
+
+	if req.Kind != datatransfer.ChecksumComposite {
 		// Hadoop computes the MD5 over its whole buffer, including the unused zero bytes. Pad the
 		// input in the same way to get the same checksum.
 		size := 32
@@ -233,14 +277,16 @@ func combineBlockChecksums(q *datatransfer.GroupChecksumRequest, sums []*datatra
 			size *= 2
 		}
 		digest := md5.Sum(append(all, make([]byte, size-len(all))...))
-		r.Sum = digest[:]
-		return r, nil
+		result.Sum = digest[:]
+		return result, nil
 	}
-	cell, k := int64(q.Policy.CellSize), int64(q.Policy.Data)
-	cells := crcPolynomial(r.Type).NewCRCComposer(cell, 0)
-	for c := int64(0); c*cell < q.Length; c++ {
-		cells.Add(sums[c%k].Sum[c/k*4:], min(cell, q.Length-c*cell))
+
+	// Compose the CRCs of the cells in file order, which goes round-robin over the data blocks.
+	cell, dataUnits := int64(req.Policy.CellSize), int64(req.Policy.Data)
+	composer := crcPolynomial(result.Type).NewCRCComposer(cell, 0)
+	for i := int64(0); i*cell < req.Length; i++ {
+		composer.Add(sums[i%dataUnits].Sum[i/dataUnits*4:], min(cell, req.Length-i*cell))
 	}
-	r.Sum = binary.BigEndian.AppendUint32(nil, cells.CRC())
-	return r, nil
+	result.Sum = binary.BigEndian.AppendUint32(nil, composer.CRC())
+	return result, nil
 }

@@ -27,7 +27,9 @@ const MinChainLength = 256 << 10
 
 // splitLocalAndRemoteSources separates the source blocks that have a replica on this DataNode from
 // the rest. A local replica is always preferred, to save network traffic.
-func (re *Reconstructor) splitLocalAndRemoteSources(sources []protocol.BlockSource) (local, remote []protocol.BlockSource) {
+func (re *Reconstructor) splitLocalAndRemoteSources(
+	sources []protocol.BlockSource,
+) (local, remote []protocol.BlockSource) {
 	self := re.node.ID().UUID
 next:
 	for _, src := range sources {
@@ -45,12 +47,15 @@ next:
 // newChainReader returns a reader for the XOR (or, with erasure coding, the weighted sum) of
 // several remote blocks. Their DataNodes form a chain: each adds its own block to the stream and
 // forwards it.
-func newChainReader(m *Reconstructor, sources []protocol.BlockSource, off, end int64, pieceSize int, opt *readOptions) *sourceReader {
+func newChainReader(
+	re *Reconstructor, sources []protocol.BlockSource, off, end int64, pieceSize int, opt *readOptions,
+) *sourceReader {
 	virtual := protocol.BlockSource{Block: sources[0].Block}
 	for _, src := range sources {
 		virtual.Block.Length = max(virtual.Block.Length, src.Block.Length)
 	}
-	in := newSourceReader(m, virtual, off, end, pieceSize, opt)
+
+	in := newSourceReader(re, virtual, off, end, pieceSize, opt)
 	in.chain = sources
 	return in
 }
@@ -67,15 +72,24 @@ func (in *sourceReader) openChain(ctx context.Context) (replicaStream, error) {
 			return nil, dfs.Errorf(dfs.Unavailable, "no known location of %v", in.chain[i].Block)
 		}
 	}
+
 	body, err := control.AppendXORChainRequest(nil, &control.ChainRequest{
-		PoolID: in.m.pool, Client: in.opt.client, Offset: in.at, End: in.end, Sources: in.chain, Tokens: tokens, Factors: in.opt.factors,
+		PoolID:  in.m.pool,
+		Client:  in.opt.client,
+		Offset:  in.at,
+		End:     in.end,
+		Sources: in.chain,
+		Tokens:  tokens,
+		Factors: in.opt.factors,
 	})
 	if err != nil {
 		return nil, err
 	}
-	return in.openStream(ctx, &in.chain[0].Targets[0], func(c *datatransfer.Conn) (*datatransfer.BlockReader, error) {
-		return c.StartCustomRead(body, in.at, in.end-in.at)
-	})
+
+	start := func(conn *datatransfer.Conn) (*datatransfer.BlockReader, error) {
+		return conn.StartCustomRead(body, in.at, in.end-in.at)
+	}
+	return in.openStream(ctx, &in.chain[0].Targets[0], start)
 }
 
 // readChainValidationCRC reads the CRC that a chain of DataNodes sends after its last packet of
@@ -84,6 +98,7 @@ func (r *remoteStream) readChainValidationCRC() (uint32, error) {
 	if _, err := r.br.Next(); err != io.EOF {
 		return 0, cmp.Or(err, datatransfer.ErrFrame)
 	}
+
 	resp, err := r.c.ReadResponse()
 	if err != nil {
 		return 0, r.handleReadError(err)
@@ -98,12 +113,14 @@ func (r *remoteStream) readChainValidationCRC() (uint32, error) {
 // last packet. It holds the CRC of a second linear combination of the sources, with which the
 // receiver checks the reconstructed block. ValidationTrailer returns nil for a plain XOR, which has
 // no such check. Call it only after all data has been read.
-func (re *Reader) ValidationTrailer() *datatransfer.Response {
-	if re.x.opt.factors == nil {
+func (r *Reader) ValidationTrailer() *datatransfer.Response {
+	if r.x.opt.factors == nil {
 		return nil
 	}
 	return &datatransfer.Response{Checksum: &datatransfer.ChecksumResult{
-		Type: dfs.ChecksumCRC32C, Kind: datatransfer.ChecksumComposite, Sum: binary.BigEndian.AppendUint32(nil, re.x.validationCRC(re.start)),
+		Type: dfs.ChecksumCRC32C,
+		Kind: datatransfer.ChecksumComposite,
+		Sum:  binary.BigEndian.AppendUint32(nil, r.x.validationCRC(r.start)),
 	}}
 }
 
@@ -121,35 +138,34 @@ func (re *Reconstructor) OpenChainedReconstructionStep(body []byte) (*Reader, st
 		return nil, "", dfs.Errorf(dfs.Unsupported, "%s is not supported: %v", datatransfer.OpCustom, err)
 	}
 	if req.PoolID != re.pool {
-		return nil, "", dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s: this DataNode serves %s", req.PoolID, re.pool)
+		return nil, "", dfs.Errorf(dfs.IllegalArgument,
+			"unknown block pool %s: this DataNode serves %s", req.PoolID, re.pool)
 	}
 
-	own, _ := re.splitLocalAndRemoteSources(req.Sources)
+	local, _ := re.splitLocalAndRemoteSources(req.Sources)
 	longest := int64(0)
 	for i := range req.Sources {
 		longest = max(longest, req.Sources[i].Block.Length)
 	}
 	if req.End > longest {
-		return nil, "", dfs.Errorf(dfs.IllegalArgument, "invalid reconstruction chain of %d bytes to %d", longest, req.End)
+		return nil, "", dfs.Errorf(dfs.IllegalArgument,
+			"invalid reconstruction chain of %d bytes to %d", longest, req.End)
 	}
-	if len(own) == 0 || len(req.Sources) > raid.MaxData+1 {
-		return nil, "", dfs.Errorf(dfs.IllegalArgument, "invalid reconstruction chain of %d sources, %d of them local", len(req.Sources), len(own))
+	if len(local) == 0 || len(req.Sources) > raid.MaxData+1 {
+		return nil, "", dfs.Errorf(dfs.IllegalArgument,
+			"invalid reconstruction chain of %d sources, %d of them local", len(req.Sources), len(local))
 	}
 
 	sum := datatransfer.DefaultChecksum
-	x := re.newSourceCombiner(
-		re.ctx,
-		req.Sources,
-		req.Offset,
-		req.End,
-		choosePieceSize(req.End-req.Offset, int64(sum.BytesPer), packetSize),
-		readOptions{client: req.Client, chain: true, strict: true, factors: req.Factors},
-	)
-	d := newReader(re, own[0].Block, sum, protocol.BlockSum{}, x)
-	d.isChainLink = true
-	if err := d.computeFirstPiece(); err != nil {
+	pieceSize := choosePieceSize(req.End-req.Offset, int64(sum.BytesPer), packetSize)
+	opt := readOptions{client: req.Client, chain: true, strict: true, factors: req.Factors}
+	combiner := re.newSourceCombiner(re.ctx, req.Sources, req.Offset, req.End, pieceSize, opt)
+	reader := newReader(re, local[0].Block, sum, protocol.BlockSum{}, combiner)
+	reader.isChainLink = true
+	if err := reader.computeFirstPiece(); err != nil {
 		return nil, "", err
 	}
+
 	re.counters.ChainLinks.Add(1)
-	return d, req.Client, nil
+	return reader, req.Client, nil
 }

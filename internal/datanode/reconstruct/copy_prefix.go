@@ -22,28 +22,37 @@ func (re *Reconstructor) CopyPrefix(
 	if want.HasCRC {
 		own := blockstore.Replica{Block: source.Block}
 		if _, err := re.verifyExistingReplica(ctx, protocol.Command{Sum: want}, own); err != nil {
-			re.cfg.Log.Warn("reconstructing the source of a truncate", "block", source.Block.String(), "err", err)
+			re.cfg.Log.Warn("reconstructing the source of a truncate",
+				"block", source.Block.String(), "err", err)
 			return re.reconstructPrefix(ctx, source.Block, b)
 		}
 	}
+
 	cmd := protocol.Command{Block: b, Sources: []protocol.BlockSource{source}}
 	if r, err := re.store.OpenReader(ctx, blockstore.ReadOptions{Block: source.Block}); err == nil {
 		cmd.Sum.Checksum, cmd.Sum.BytesPer = r.Checksum()
 		_ = r.Close() // closing a read-only replica cannot lose data
 	}
-	made, err := re.EncodeOrReconstructBlock(ctx, cmd, false)
-	return made.Replica, err
+	result, err := re.EncodeOrReconstructBlock(ctx, cmd, false)
+	return result.Replica, err
 }
 
 // reconstructPrefix reconstructs all of source, because only the whole block has a recorded CRC.
-func (re *Reconstructor) reconstructPrefix(ctx context.Context, source, b dfs.Block) (blockstore.Replica, error) {
+func (re *Reconstructor) reconstructPrefix(
+	ctx context.Context, source, b dfs.Block,
+) (blockstore.Replica, error) {
 	r, err := re.OpenDegradedReader(ctx, source, 0, source.Length, true)
 	if err != nil {
 		return blockstore.Replica{}, err
 	}
 	defer r.Close()
+
 	w, err := re.store.Create(blockstore.CreateOptions{
-		Block: b, Shadow: true, Expected: b.Length, Checksum: r.sum.Type, BytesPerChecksum: int(r.sum.BytesPer),
+		Block:            b,
+		Shadow:           true,
+		Expected:         b.Length,
+		Checksum:         r.sum.Type,
+		BytesPerChecksum: int(r.sum.BytesPer),
 	})
 	if err != nil {
 		return blockstore.Replica{}, err
@@ -53,15 +62,17 @@ func (re *Reconstructor) reconstructPrefix(ctx context.Context, source, b dfs.Bl
 			re.cfg.Log.Warn("cannot close replica writer", "block", b.String(), "err", err)
 		}
 	}()
+
+	// Read to the end, where the Reader checks the CRC, but store only the prefix.
 	data := make([]byte, r.x.piece)
 	sums := make([]byte, r.sum.Size(len(data)))
 	for at := int64(0); at < source.Length; {
 		n, err := r.Read(data, nil)
 		if err == nil && at < b.Length {
-			kept := data[:min(int64(n), b.Length-at)]
-			covers := sums[:r.sum.Size(len(kept))]
-			r.sum.ComputeSums(covers, kept)
-			err = w.Write(at, kept, covers, true)
+			prefix := data[:min(int64(n), b.Length-at)]
+			prefixSums := sums[:r.sum.Size(len(prefix))]
+			r.sum.ComputeSums(prefixSums, prefix)
+			err = w.Write(at, prefix, prefixSums, true)
 		}
 		if err != nil {
 			return blockstore.Replica{}, err

@@ -55,9 +55,11 @@ func (re *Reconstructor) executeReconstructCommand(cmd protocol.Command) *protoc
 		chain = false // read each source block separately to find the corrupt one
 		res, err = re.EncodeOrReconstructBlock(re.ctx, cmd, chain)
 	}
+
+	// Retry without each replica that turns out to differ from the NameNode's record.
 	for range len(cmd.Sources) {
-		var wrong *checksumMismatchError
-		if !errors.As(err, &wrong) || !dropCorruptLocation(cmd.Sources, wrong) {
+		var mismatch *checksumMismatchError
+		if !errors.As(err, &mismatch) || !dropCorruptLocation(cmd.Sources, mismatch) {
 			break
 		}
 		res, err = re.EncodeOrReconstructBlock(re.ctx, cmd, chain)
@@ -78,10 +80,12 @@ func (re *Reconstructor) executeReconstructCommand(cmd protocol.Command) *protoc
 			re.counters.Striped.Failed.Add(1)
 		}
 	}
+
 	switch {
 	case err != nil:
 		re.counters.Failures.Add(1)
-		re.cfg.Log.Warn("parity encoding or reconstruction failed", "block", cmd.Block.String(), "sources", len(cmd.Sources), "err", err)
+		re.cfg.Log.Warn("parity encoding or reconstruction failed",
+			"block", cmd.Block.String(), "sources", len(cmd.Sources), "err", err)
 	case cmd.Sum.HasCRC || cmd.Stripe != nil:
 		re.counters.Reconstructions.Add(1)
 	default:
@@ -89,8 +93,8 @@ func (re *Reconstructor) executeReconstructCommand(cmd protocol.Command) *protoc
 	}
 	if err == nil {
 		re.cfg.Log.Info("parity encoded or block reconstructed",
-			"block", res.Replica.Block.String(), "sources", len(cmd.Sources), "bytes", res.Replica.Block.Length,
-			"took", time.Since(start))
+			"block", res.Replica.Block.String(), "sources", len(cmd.Sources),
+			"bytes", res.Replica.Block.Length, "took", time.Since(start))
 		re.node.ReportReceived(res.Replica)
 	}
 	return re.newReconstructionResult(cmd, res, err)
@@ -100,17 +104,20 @@ func (re *Reconstructor) executeReconstructCommand(cmd protocol.Command) *protoc
 // false if the block has no other location.
 func dropCorruptLocation(sources []protocol.BlockSource, mismatch *checksumMismatchError) bool {
 	for i := range sources {
-		t := sources[i].Targets
-		if sources[i].Block.ID != mismatch.source || mismatch.location < 0 || len(t) < 2 {
+		targets := sources[i].Targets
+		if sources[i].Block.ID != mismatch.source || mismatch.location < 0 || len(targets) < 2 {
 			continue
 		}
-		sources[i].Targets = append(t[:mismatch.location:mismatch.location], t[mismatch.location+1:]...)
+		at := mismatch.location
+		sources[i].Targets = append(targets[:at:at], targets[at+1:]...)
 		return true
 	}
 	return false
 }
 
-func (re *Reconstructor) newReconstructionResult(cmd protocol.Command, res Result, err error) *protocol.ReconstructionResult {
+func (re *Reconstructor) newReconstructionResult(
+	cmd protocol.Command, res Result, err error,
+) *protocol.ReconstructionResult {
 	done := &protocol.ReconstructionResult{UUID: re.node.ID().UUID, PoolID: re.pool, Block: cmd.Block}
 	if err != nil {
 		done.Err = err.Error()
@@ -127,9 +134,12 @@ func (re *Reconstructor) newReconstructionResult(cmd protocol.Command, res Resul
 // EncodeOrReconstructBlock computes the replica that cmd specifies, unless it already exists. If
 // allowChain is set, the sources' DataNodes may combine their blocks hop by hop, instead of each
 // sending its block here. For erasure-coded blocks that is always allowed.
-func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd protocol.Command, allowChain bool) (Result, error) {
+func (re *Reconstructor) EncodeOrReconstructBlock(
+	ctx context.Context, cmd protocol.Command, allowChain bool,
+) (Result, error) {
 	if len(cmd.Sources) == 0 {
-		return Result{}, dfs.Errorf(dfs.IllegalArgument, "the command to compute %v has no sources", cmd.Block)
+		return Result{}, dfs.Errorf(dfs.IllegalArgument,
+			"the command to compute %v has no sources", cmd.Block)
 	}
 	if cmd.Stripe != nil {
 		return re.reconstructInternalBlock(ctx, cmd)
@@ -144,10 +154,11 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd proto
 
 	replace := false
 	var old *Result
-	if x, err := re.store.Lookup(b.ID); err == nil && x.Block == b && x.State == dfs.ReplicaFinalized {
-		res, err := re.verifyExistingReplica(ctx, cmd, x)
+	existing, err := re.store.Lookup(b.ID)
+	if err == nil && existing.Block == b && existing.State == dfs.ReplicaFinalized {
+		res, err := re.verifyExistingReplica(ctx, cmd, existing)
 		switch {
-		case ctx.Err() != nil, err == nil && hasExpectedBlockChecksum(&cmd) && !x.Corrupt:
+		case ctx.Err() != nil, err == nil && hasExpectedBlockChecksum(&cmd) && !existing.Corrupt:
 			return res, err
 		case err == nil:
 			// The existing replica is marked as corrupt or has no recorded checksum to verify
@@ -163,17 +174,14 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd proto
 	if sum.BytesPer == 0 {
 		sum = datatransfer.DefaultChecksum
 	}
-	x := re.newSourceCombiner(
-		ctx,
-		cmd.Sources,
-		0,
-		b.Length,
-		choosePieceSize(b.Length, int64(sum.BytesPer), maxPieceSize),
-		readOptions{client: ReconstructClient, chain: allowChain, verifyCRC: true, verifyDigest: !allowChain},
-	)
-	defer x.close()
+
+	pieceSize := choosePieceSize(b.Length, int64(sum.BytesPer), maxPieceSize)
+	opt := readOptions{client: ReconstructClient, chain: allowChain, verifyCRC: true, verifyDigest: !allowChain}
+	combiner := re.newSourceCombiner(ctx, cmd.Sources, 0, b.Length, pieceSize, opt)
+	defer combiner.close()
+
 	cmd.Block = b
-	return re.writeComputedReplica(ctx, x, &cmd, sum, replace, old)
+	return re.writeComputedReplica(ctx, combiner, &cmd, sum, replace, old)
 }
 
 // writeComputedReplica writes the computed block to a temporary (shadow) replica, verifies it and
@@ -181,19 +189,27 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd proto
 // marked as corrupt. If the data differs, old is replaced only if replace is set.
 func (re *Reconstructor) writeComputedReplica(
 	ctx context.Context,
-	sc *sourceCombiner,
+	combiner *sourceCombiner,
 	cmd *protocol.Command,
 	sum datatransfer.Checksum,
 	replace bool,
 	old *Result,
 ) (res Result, err error) {
 	b := cmd.Block
-	o := blockstore.CreateOptions{Block: b, Shadow: true, Replace: replace, Expected: b.Length, Checksum: sum.Type, BytesPerChecksum: int(sum.BytesPer)}
-	o.MayUseReserve = cmd.MayUseReserve
-	if len(cmd.Targets) > 0 {
-		o.Storage, o.Type = cmd.Targets[0].Storage, cmd.Targets[0].Type
+	opt := blockstore.CreateOptions{
+		Block:            b,
+		Shadow:           true,
+		Replace:          replace,
+		Expected:         b.Length,
+		Checksum:         sum.Type,
+		BytesPerChecksum: int(sum.BytesPer),
+		MayUseReserve:    cmd.MayUseReserve,
 	}
-	w, err := re.store.Create(o)
+	if len(cmd.Targets) > 0 {
+		opt.Storage, opt.Type = cmd.Targets[0].Storage, cmd.Targets[0].Type
+	}
+
+	w, err := re.store.Create(opt)
 	if err != nil {
 		return res, err
 	}
@@ -211,17 +227,17 @@ func (re *Reconstructor) writeComputedReplica(
 	if cmd.Stripe == nil {
 		sha = sha256.New()
 	}
-	res.CRC, err = re.writeComputedBlockData(ctx, w, sc, sum, sha, pauseFactor)
+	res.CRC, err = re.writeComputedBlockData(ctx, w, combiner, sum, sha, pauseFactor)
 	if err != nil {
 		return res, err
 	}
 	res.Digest = digestFromHash(sha)
 
-	res.Members, err = sc.verifyResultCRC(res.CRC, cmd.Sum)
+	res.Members, err = combiner.verifyResultCRC(res.CRC, cmd.Sum)
 	if err != nil {
 		return res, err
 	}
-	if err := re.verifyComputedBlockDigest(ctx, sc, cmd, res.Digest); err != nil {
+	if err := re.verifyComputedBlockDigest(ctx, combiner, cmd, res.Digest); err != nil {
 		return res, err
 	}
 
@@ -231,13 +247,9 @@ func (re *Reconstructor) writeComputedReplica(
 		return res, nil
 	}
 	if old != nil && !same && !replace {
-		return res, dfs.Errorf(
-			dfs.Corrupt,
-			"not replacing %v: the local replica has CRC %08x, its sources yield %08x, and no spare internal block is available to decide which is correct",
-			b,
-			old.CRC,
-			res.CRC,
-		)
+		return res, dfs.Errorf(dfs.Corrupt, "not replacing %v: the local replica has CRC %08x, "+
+			"its sources yield %08x, and no spare internal block is available to decide which is correct",
+			b, old.CRC, res.CRC)
 	}
 
 	res.Replica, err = w.Finalize()
@@ -249,76 +261,77 @@ func (re *Reconstructor) writeComputedReplica(
 func (re *Reconstructor) writeComputedBlockData(
 	ctx context.Context,
 	w *blockstore.Writer,
-	sc *sourceCombiner,
+	combiner *sourceCombiner,
 	sum datatransfer.Checksum,
 	sha hash.Hash,
 	pauseFactor int,
 ) (uint32, error) {
-	buf := getPooledBuffer(sc.piece)
+	buf := getPooledBuffer(combiner.piece)
 	defer putPooledBuffer(buf)
 	sums := make([]byte, sum.Size(len(buf)))
 	crcSum := newCRCAccumulator(sum)
 
-	for at := int64(0); sc.nextPieceLen() > 0; {
+	for at := int64(0); combiner.nextPieceLen() > 0; {
 		start := time.Now()
-		b := buf[:sc.nextPieceLen()]
-		read, err := sc.nextPiece(b)
+		piece := buf[:combiner.nextPieceLen()]
+		read, err := combiner.nextPiece(piece)
 		if err != nil {
 			return 0, err
 		}
 		computed := time.Now()
 
-		covers := sums[:sum.Size(len(b))]
-		sum.ComputeSums(covers, b)
-		crcSum.add(b, covers)
+		pieceSums := sums[:sum.Size(len(piece))]
+		sum.ComputeSums(pieceSums, piece)
+		crcSum.add(piece, pieceSums)
 		if sha != nil {
-			_, _ = sha.Write(b) // writing to a hash never fails
+			_, _ = sha.Write(piece) // writing to a hash never fails
 		}
-		if err := w.Write(at, b, covers, true); err != nil {
+		if err := w.Write(at, piece, pieceSums, true); err != nil {
 			return 0, err
 		}
-		at += int64(len(b))
+		at += int64(len(piece))
 
-		re.counters.WrittenBytes.Add(int64(len(b)))
+		re.counters.WrittenBytes.Add(int64(len(piece)))
 		took := time.Since(start)
-		if sc.opt.factors != nil {
-			err = re.updateCountersAndThrottle(ctx, sc, len(b), computed.Sub(start), time.Since(computed))
+		if combiner.opt.factors != nil {
+			computeTime, writeTime := computed.Sub(start), time.Since(computed)
+			err = re.updateCountersAndThrottle(ctx, combiner, len(piece), computeTime, writeTime)
 		}
 		err = cmp.Or(err, re.throttleBackgroundReads(ctx, read, took, pauseFactor))
 		if err != nil {
 			return 0, err
 		}
 	}
-	return crcSum.crc(), sc.waitForSourceCRCs()
+	return crcSum.crc(), combiner.waitForSourceCRCs()
 }
 
 // crcAccumulator computes the CRC32C of a stream by combining its chunk checksums, or from the data
 // if the checksums are of another type.
 type crcAccumulator struct {
-	stripes *raid.CRCComposer
-	sum     uint32
+	composer *raid.CRCComposer
+	sum      uint32
 }
 
 func newCRCAccumulator(sum datatransfer.Checksum) *crcAccumulator {
 	if sum.Type != dfs.ChecksumCRC32C {
 		return &crcAccumulator{}
 	}
-	return &crcAccumulator{stripes: raid.CRC32C.NewCRCComposer(int64(sum.BytesPer), 0)}
+	return &crcAccumulator{composer: raid.CRC32C.NewCRCComposer(int64(sum.BytesPer), 0)}
 }
 
 // add extends the CRC with data, whose chunk checksums are sums. Only the last call may end in a
 // partial chunk.
 func (a *crcAccumulator) add(data, sums []byte) {
-	if a.stripes != nil {
-		a.stripes.Add(sums, int64(len(data)))
+	if a.composer != nil {
+		a.composer.Add(sums, int64(len(data)))
 	} else {
 		a.sum = crc32.Update(a.sum, protocol.Castagnoli, data)
 	}
 }
 
 func (a *crcAccumulator) crc() uint32 {
-	if a.stripes != nil {
-		return a.stripes.CRC()
+	if a.composer != nil {
+		return a.composer.CRC()
 	}
 	return a.sum
 }
@@ -329,7 +342,9 @@ func (a *crcAccumulator) crc() uint32 {
 // If all source blocks were read in full, it also checks crc against theirs: the CRC of an XOR
 // follows from the CRCs and lengths of its operands. This catches errors in the XOR itself or in
 // memory.
-func (c *sourceCombiner) verifyResultCRC(crc uint32, want protocol.BlockSum) ([]protocol.ParityMember, error) {
+func (c *sourceCombiner) verifyResultCRC(
+	crc uint32, want protocol.BlockSum,
+) ([]protocol.ParityMember, error) {
 	if want.HasCRC && want.CRC != crc {
 		return nil, dfs.Errorf(dfs.Corrupt, "the XOR has the CRC %08x instead of %08x", crc, want.CRC)
 	}
@@ -340,22 +355,24 @@ func (c *sourceCombiner) verifyResultCRC(crc uint32, want protocol.BlockSum) ([]
 	members := make([]protocol.ParityMember, 0, len(c.sources))
 	sums := make([]raid.Sum, 0, len(c.sources))
 	for i := range c.sources {
-		m := protocol.ParityMember{Block: c.sources[i].Block, CRC: c.sources[i].CRC}
+		member := protocol.ParityMember{Block: c.sources[i].Block, CRC: c.sources[i].CRC}
 		if in := c.findWholeBlockReader(&c.sources[i]); in != nil {
-			m.CRC = in.crc
-			m.Checksum = in.checksum.Type
-			m.BytesPer = int(in.checksum.BytesPer)
-			m.Digest = digestFromHash(in.hash)
+			member.CRC = in.crc
+			member.Checksum = in.checksum.Type
+			member.BytesPer = int(in.checksum.BytesPer)
+			member.Digest = digestFromHash(in.hash)
 			sums = append(sums, raid.Sum{CRC: in.crc, Length: in.end})
 		}
-		members = append(members, m)
+		members = append(members, member)
 	}
 
 	if len(sums) < len(c.sources) {
 		return members, nil
 	}
-	if expected := raid.ParityCRC(sums...); crc != raid.ExtendCRC(expected.CRC, c.end-expected.Length) {
-		return nil, dfs.Errorf(dfs.Corrupt, "the XOR has the CRC %08x, but its sources yield %08x", crc, expected.CRC)
+	expected := raid.ParityCRC(sums...)
+	if crc != raid.ExtendCRC(expected.CRC, c.end-expected.Length) {
+		return nil, dfs.Errorf(dfs.Corrupt,
+			"the XOR has the CRC %08x, but its sources yield %08x", crc, expected.CRC)
 	}
 	return members, nil
 }
@@ -363,7 +380,9 @@ func (c *sourceCombiner) verifyResultCRC(crc uint32, want protocol.BlockSum) ([]
 // verifyExistingReplica handles a command whose target replica already exists, because the command
 // was repeated or the replica is corrupt. It rereads the whole replica and returns its checksums,
 // or an error if the replica is corrupt.
-func (re *Reconstructor) verifyExistingReplica(ctx context.Context, cmd protocol.Command, replica blockstore.Replica) (Result, error) {
+func (re *Reconstructor) verifyExistingReplica(
+	ctx context.Context, cmd protocol.Command, replica blockstore.Replica,
+) (Result, error) {
 	own, err := re.hashLocalReplica(ctx, replica.Block)
 	res := Result{Replica: replica, CRC: own.CRC, Digest: own.Digest}
 	if err != nil || !hasExpectedBlockChecksum(&cmd) {
@@ -371,7 +390,8 @@ func (re *Reconstructor) verifyExistingReplica(ctx context.Context, cmd protocol
 	}
 
 	if own.CRC != cmd.Sum.CRC {
-		return res, dfs.Errorf(dfs.Corrupt, "%v has the CRC %08x instead of %08x", replica.Block, own.CRC, cmd.Sum.CRC)
+		return res, dfs.Errorf(dfs.Corrupt,
+			"%v has the CRC %08x instead of %08x", replica.Block, own.CRC, cmd.Sum.CRC)
 	}
 	if err := verifyAgainstRecordedDigest(replica.Block, own.Digest, cmd.Sum.Digest); err != nil {
 		return res, err

@@ -23,19 +23,18 @@ const maxCorruptSources = 3
 //
 // One extra block detects corruption, and two are needed to locate one corrupt source. The result
 // is only a guess until the whole block validates without the suspected sources.
-func (re *Reconstructor) locateCorruptSources(ctx context.Context, dec *stripedDecoder, opt readOptions) (failed *sourceReader, err error) {
+func (re *Reconstructor) locateCorruptSources(
+	ctx context.Context, dec *stripedDecoder, opt readOptions,
+) (failed *sourceReader, err error) {
 	if dec.canLocateCorruption() {
-		if _, blamed, failed, err := re.findInconsistentStripe(ctx, dec, 0, dec.target.Length, opt); blamed || err != nil {
+		_, located, failed, err := re.findInconsistentStripe(ctx, dec, 0, dec.target.Length, opt)
+		if located || err != nil {
 			return failed, err
 		}
 	}
-	return nil, dfs.Errorf(
-		dfs.Corrupt,
-		"cannot reconstruct %v: %v, and its %d readable internal blocks are too few to identify the corrupt one",
-		dec.target,
-		errValidationFailed,
-		len(dec.usable),
-	)
+	return nil, dfs.Errorf(dfs.Corrupt, "cannot reconstruct %v: %v, "+
+		"and its %d readable internal blocks are too few to identify the corrupt one",
+		dec.target, errValidationFailed, len(dec.usable))
 }
 
 func (d *stripedDecoder) canLocateCorruption() bool { return len(d.usable) >= d.minSources()+2 }
@@ -50,25 +49,27 @@ func (re *Reconstructor) findInconsistentStripe(
 	opt readOptions,
 ) (inconsistent, located bool, failed *sourceReader, err error) {
 	opt.chain, opt.factors = false, nil
-	x := re.newSourceCombiner(ctx, dec.usable, off, end, maxPieceSize, opt)
-	defer x.close()
-	buf := getPooledBuffer(x.piece)
+	combiner := re.newSourceCombiner(ctx, dec.usable, off, end, maxPieceSize, opt)
+	defer combiner.close()
+	buf := getPooledBuffer(combiner.piece)
 	defer putPooledBuffer(buf)
-	for ; x.nextPieceLen() > 0; x.advanceToNextPiece() {
+
+	for ; combiner.nextPieceLen() > 0; combiner.advanceToNextPiece() {
 		start := time.Now()
-		read, _, err := x.collectSourcePieces()
+		read, _, err := combiner.collectSourcePieces()
 		if err == nil {
 			err = re.throttleBackgroundReads(ctx, read, time.Since(start), reconstructPauseFactor)
 		}
 		if err != nil {
-			return false, false, x.failed, err
+			return false, false, combiner.failed, err
 		}
-		p := &stripeSample{g: dec, scratch: buf[:x.nextPieceLen()]}
-		for i, in := range x.from {
-			p.byIndex[in.src.Block.ID.Index()] = x.parts[i]
+
+		sample := &stripeSample{g: dec, scratch: buf[:combiner.nextPieceLen()]}
+		for i, in := range combiner.from {
+			sample.byIndex[in.src.Block.ID.Index()] = combiner.parts[i]
 		}
-		if !p.isConsistent(0) {
-			return true, dec.canLocateCorruption() && p.locateCorruption(), nil, nil
+		if !sample.isConsistent(0) {
+			return true, dec.canLocateCorruption() && sample.locateCorruption(), nil, nil
 		}
 	}
 	return false, false, nil, nil
@@ -77,7 +78,9 @@ func (re *Reconstructor) findInconsistentStripe(
 // reportCorruptSources reports the sources found to be corrupt to the NameNodes.
 func (re *Reconstructor) reportCorruptSources(dec *stripedDecoder) {
 	for _, src := range dec.corrupt {
-		re.reportCorruptReplica(src.Block, &src.Targets[0], fmt.Errorf("datanode: %v matches its own checksums, but not the other internal blocks", src.Block))
+		err := fmt.Errorf("datanode: %v matches its own checksums, but not the other internal blocks",
+			src.Block)
+		re.reportCorruptReplica(src.Block, &src.Targets[0], err)
 	}
 }
 
@@ -97,6 +100,8 @@ func (s *stripeSample) isConsistent(ignoreMask uint) bool {
 			rest = append(rest, src)
 		}
 	}
+
+	// Each block beyond the first n gives one equation, whose sum must be all zeros.
 	n := s.g.minSources()
 	for i := n; i < len(rest); i++ {
 		factors, err := s.g.parityCheckCoefficients(rest[:n], &rest[i])
@@ -115,19 +120,21 @@ func (s *stripeSample) isConsistent(ignoreMask uint) bool {
 // first: one corrupt internal block or two swapped ones, then two corrupt blocks, then three. If
 // exactly one cause fits, it excludes the corrupt blocks or undoes the swap, and returns true.
 func (s *stripeSample) locateCorruption() bool {
-	g := s.g
-	all := uint(1) << len(g.usable)
-	var swapped, wrong []uint // suspect sets of internal blocks; bit i stands for g.usable[i]
+	dec := s.g
+	all := uint(1) << len(dec.usable)
+	var swapped, wrong []uint // suspect sets of internal blocks; bit i stands for dec.usable[i]
+
 	for set := range all {
-		if bits.OnesCount(set) == 2 && !g.located {
-			g.swapBlockIndexes(set)
+		if bits.OnesCount(set) == 2 && !dec.located {
+			dec.swapBlockIndexes(set)
 			if s.isConsistent(0) {
 				swapped = append(swapped, set)
 			}
-			g.swapBlockIndexes(set)
+			dec.swapBlockIndexes(set)
 		}
 	}
-	for size := 1; size <= maxCorruptSources && size < len(g.usable)-g.minSources(); size++ {
+
+	for size := 1; size <= maxCorruptSources && size < len(dec.usable)-dec.minSources(); size++ {
 		for set := range all {
 			if bits.OnesCount(set) == size && s.isConsistent(set) {
 				wrong = append(wrong, set)
@@ -137,25 +144,27 @@ func (s *stripeSample) locateCorruption() bool {
 			break
 		}
 	}
+
 	causes := append(swapped, wrong...)
 	if len(causes) != 1 {
 		return false
 	}
+
 	if len(swapped) > 0 {
-		g.swapBlockIndexes(swapped[0])
+		dec.swapBlockIndexes(swapped[0])
 	}
-	for i, src := range slices.Clone(g.usable) {
+	for i, src := range slices.Clone(dec.usable) {
 		if causes[0]>>i&1 == 0 {
 			continue
 		}
 		if len(src.Targets) == 1 { // if a block has several replicas, we can't tell which is corrupt
-			g.corrupt = append(g.corrupt, src)
+			dec.corrupt = append(dec.corrupt, src)
 		}
 		if len(wrong) > 0 {
-			g.dropSource(src.Block.ID)
+			dec.dropSource(src.Block.ID)
 		}
 	}
-	g.located = true
+	dec.located = true
 	return true
 }
 

@@ -92,8 +92,9 @@ type Reconstructor struct {
 	stripedReadLimit, stripedWriteLimit *throttle.Rate
 	createdAt                           time.Time
 	lastClientActivity                  atomic.Int64 // time of the last client traffic, in ns since createdAt
-	// readSlots is a semaphore that limits the degraded reads that compute at a time. Each reads all
-	// remaining blocks of a parity group, so without a limit one lost disk would overload the others.
+	// readSlots is a semaphore that limits the degraded reads that compute at a time. Each reads
+	// all remaining blocks of a parity group, so without a limit one lost disk would overload the
+	// others.
 	readSlots     chan struct{}
 	activeReaders atomic.Int32
 	sourceCache   sourceCache
@@ -132,7 +133,7 @@ type job struct {
 
 // New returns a Reconstructor whose work stops when ctx is done. Call SetStore before using it.
 func New(ctx context.Context, node Node, cfg Config) *Reconstructor {
-	m := &Reconstructor{
+	re := &Reconstructor{
 		ctx:               ctx,
 		node:              node,
 		cfg:               cfg,
@@ -141,11 +142,14 @@ func New(ctx context.Context, node Node, cfg Config) *Reconstructor {
 		readSlots:         make(chan struct{}, cfg.MaxReaders),
 		stripedReadLimit:  throttle.New(cfg.Striped.ReadBandwidth),
 		stripedWriteLimit: throttle.New(cfg.Striped.WriteBandwidth),
-		sourceCache:       sourceCache{entries: map[dfs.BlockID]sourceCacheEntry{}, inFlight: map[dfs.BlockID]*sourceLookup{}},
-		busy:              map[jobKey]bool{},
+		sourceCache: sourceCache{
+			entries:  map[dfs.BlockID]sourceCacheEntry{},
+			inFlight: map[dfs.BlockID]*sourceLookup{},
+		},
+		busy: map[jobKey]bool{},
 	}
-	m.lastClientActivity.Store(int64(-clientIdleAfter))
-	return m
+	re.lastClientActivity.Store(int64(-clientIdleAfter))
+	return re
 }
 
 // SetStore sets the DataNode's block store and block pool ID.
@@ -162,9 +166,12 @@ func (re *Reconstructor) blockRefWithReadToken(b dfs.Block, tokens []*dfs.Token)
 	return datatransfer.BlockRef{PoolID: re.pool, Block: b, Token: re.node.Token(b.ID, token.ModeRead)}
 }
 
-func (re *Reconstructor) dial(ctx context.Context, target *protocol.Target, timeout time.Duration) (net.Conn, error) {
+func (re *Reconstructor) dial(
+	ctx context.Context, target *protocol.Target, timeout time.Duration,
+) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	addr := target.Node.TransferAddr()
 	nc, err := re.node.Dial(ctx, addr)
 	if err != nil {
@@ -176,45 +183,51 @@ func (re *Reconstructor) dial(ctx context.Context, target *protocol.Target, time
 // SubmitReconstructCommand queues a protocol.CmdReconstruct, which encodes parity or reconstructs a
 // block, unless it is already pending. It calls done with the result, unless the DataNode closes
 // first.
-func (re *Reconstructor) SubmitReconstructCommand(cmd protocol.Command, done func(*protocol.ReconstructionResult)) {
+func (re *Reconstructor) SubmitReconstructCommand(
+	cmd protocol.Command, done func(*protocol.ReconstructionResult),
+) {
 	re.enqueue(job{jobCompute, done, cmd})
 }
 
 // SubmitScrub queues a command to scrub a parity group or block group, unless it is already
 // pending. It calls done when the scrub has ended, or with an error if the queue is full.
 func (re *Reconstructor) SubmitScrub(cmd protocol.Command, done func(error)) {
-	re.enqueue(job{jobScrub, func(result *protocol.ReconstructionResult) {
+	report := func(result *protocol.ReconstructionResult) {
 		if result.Err != "" {
 			done(errors.New(result.Err))
 			return
 		}
 		done(nil)
-	}, cmd})
+	}
+	re.enqueue(job{jobScrub, report, cmd})
 }
 
 // enqueue adds a job, unless one of the same kind for the same block is waiting or running.
 func (re *Reconstructor) enqueue(j job) {
-	k := jobKey{j.kind, j.cmd.Block.ID}
+	key := jobKey{j.kind, j.cmd.Block.ID}
 	re.mu.Lock()
-	if re.busy[k] {
+	if re.busy[key] {
 		re.mu.Unlock()
 		return
 	}
 	if len(re.queue) >= maxQueue {
 		re.mu.Unlock()
 		if j.done != nil {
-			j.done(re.newReconstructionResult(j.cmd, Result{}, fmt.Errorf("datanode: %d commands are already queued", maxQueue)))
+			err := fmt.Errorf("datanode: %d commands are already queued", maxQueue)
+			j.done(re.newReconstructionResult(j.cmd, Result{}, err))
 		}
 		return
 	}
-	re.busy[k] = true
+
+	re.busy[key] = true
 	re.queue = append(re.queue, j)
-	more := re.workers < re.cfg.Workers
-	if more {
+	needsWorker := re.workers < re.cfg.Workers
+	if needsWorker {
 		re.workers++
 	}
 	re.mu.Unlock()
-	if more && !re.node.Background(re.runWorker) {
+
+	if needsWorker && !re.node.Background(re.runWorker) {
 		re.mu.Lock()
 		re.workers--
 		re.mu.Unlock()
@@ -233,6 +246,7 @@ func (re *Reconstructor) runWorker() {
 		j := re.queue[0]
 		re.queue = re.queue[1:]
 		re.mu.Unlock()
+
 		var result *protocol.ReconstructionResult
 		switch j.kind {
 		case jobCompute:
@@ -245,9 +259,11 @@ func (re *Reconstructor) runWorker() {
 		case jobCheckSources:
 			re.reportSourcesWithWrongCRC(j.cmd.Sources)
 		}
+
 		re.mu.Lock()
 		delete(re.busy, jobKey{j.kind, j.cmd.Block.ID})
 		re.mu.Unlock()
+
 		// Report the result only after the job is no longer marked as running. Otherwise the
 		// NameNode's next command for this block could be dropped as a duplicate.
 		if result != nil {
@@ -270,7 +286,9 @@ func (re *Reconstructor) RecordClientActivity(now time.Time) {
 
 // throttleBackgroundReads applies the rate limit to n bytes of background reads, and pauses for
 // active clients.
-func (re *Reconstructor) throttleBackgroundReads(ctx context.Context, n int, took time.Duration, pauseFactor int) error {
+func (re *Reconstructor) throttleBackgroundReads(
+	ctx context.Context, n int, took time.Duration, pauseFactor int,
+) error {
 	if err := re.limit.Wait(ctx, n); err != nil {
 		return err
 	}
@@ -282,7 +300,9 @@ func (re *Reconstructor) throttleBackgroundReads(ctx context.Context, n int, too
 //
 // Encoding is not urgent, because the data blocks keep two replicas until it ends. Reconstruction
 // is urgent, because another failure could lose data, so it pauses only half of the time.
-func (re *Reconstructor) pauseIfClientsAreActive(ctx context.Context, took time.Duration, pauseFactor int) error {
+func (re *Reconstructor) pauseIfClientsAreActive(
+	ctx context.Context, took time.Duration, pauseFactor int,
+) error {
 	if time.Since(re.createdAt)-time.Duration(re.lastClientActivity.Load()) < clientIdleAfter {
 		pause := min(time.Duration(pauseFactor)*took, time.Second)
 		re.counters.Yielded.Add(int64(pause))

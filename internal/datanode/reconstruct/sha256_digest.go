@@ -50,15 +50,19 @@ func (re *Reconstructor) hashLocalReplica(ctx context.Context, b dfs.Block) (pro
 
 // fetchDigest returns the digest of the replica on a DataNode. If that DataNode runs Hadoop or
 // times out, fetchDigest reads the replica over the network.
-func (re *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location *protocol.Target) (protocol.BlockDigest, error) {
+func (re *Reconstructor) fetchDigest(
+	ctx context.Context, b dfs.Block, location *protocol.Target,
+) (protocol.BlockDigest, error) {
 	if location.Node.UUID != re.node.ID().UUID {
-		ref := datatransfer.BlockRef{PoolID: re.pool, Block: b, Token: re.node.Token(b.ID, control.ChainModes)}
-		q := &datatransfer.ChecksumRequest{Block: ref, Kind: datatransfer.ChecksumSHA256}
-		result, err := re.fetchReplicaChecksum(ctx, q, location, re.cfg.ReadTimeout)
+		token := re.node.Token(b.ID, control.ChainModes)
+		ref := datatransfer.BlockRef{PoolID: re.pool, Block: b, Token: token}
+		req := &datatransfer.ChecksumRequest{Block: ref, Kind: datatransfer.ChecksumSHA256}
+		result, err := re.fetchReplicaChecksum(ctx, req, location, re.cfg.ReadTimeout)
 		if err == nil {
 			return protocol.BlockDigest(result.Sum), nil
 		}
 	}
+
 	sum, err := re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: b}, location, true)
 	return sum.Digest, err
 }
@@ -67,20 +71,25 @@ func (re *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location 
 // has recorded. A new parity block has no digest yet, so the replicas of its source blocks are
 // checked instead: each must match the data that was read, or else its block's recorded digest.
 // Replicas that differ are reported as corrupt.
-func (re *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sourceCombiner, cmd *protocol.Command, result protocol.BlockDigest) error {
+func (re *Reconstructor) verifyComputedBlockDigest(
+	ctx context.Context, combiner *sourceCombiner, cmd *protocol.Command, result protocol.BlockDigest,
+) error {
 	if cmd.Kind != protocol.CmdReconstruct || cmd.Stripe != nil || hasExpectedBlockChecksum(cmd) {
 		return verifyAgainstRecordedDigest(cmd.Block, result, cmd.Sum.Digest)
 	}
+
 	var wg sync.WaitGroup
-	errs := make([]error, len(sc.sources))
-	for i := range sc.sources {
-		src := &sc.sources[i]
-		in := sc.findWholeBlockReader(src)
+	errs := make([]error, len(combiner.sources))
+	for i := range combiner.sources {
+		src := &combiner.sources[i]
+		in := combiner.findWholeBlockReader(src)
 		switch {
 		case in == nil && !src.Digest.IsZero():
 			wg.Go(func() { errs[i] = re.compareReplicaDigests(ctx, src, src.Digest, nil) })
 		case in != nil && !src.HasCRC:
-			wg.Go(func() { errs[i] = re.compareReplicaDigests(ctx, src, digestFromHash(in.hash), in.usedLocations) })
+			wg.Go(func() {
+				errs[i] = re.compareReplicaDigests(ctx, src, digestFromHash(in.hash), in.usedLocations)
+			})
 		}
 	}
 	wg.Wait()
@@ -89,30 +98,35 @@ func (re *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sour
 
 // compareReplicaDigests checks that all replicas of src have the digest want. readFrom lists the
 // replicas from which want was computed.
-func (re *Reconstructor) compareReplicaDigests(ctx context.Context, src *protocol.BlockSource, want protocol.BlockDigest, readFrom []int) error {
+func (re *Reconstructor) compareReplicaDigests(
+	ctx context.Context, src *protocol.BlockSource, want protocol.BlockDigest, readFrom []int,
+) error {
 	for i := range src.Targets {
 		if slices.Equal(readFrom, []int{i}) {
 			continue
 		}
-		at := &src.Targets[i]
-		got, err := re.fetchDigest(ctx, src.Block, at)
+
+		location := &src.Targets[i]
+		got, err := re.fetchDigest(ctx, src.Block, location)
 		// Ignore a corrupt or missing replica if the encoding has already tried it and switched to
 		// another one.
-		tried := slices.Contains(readFrom, i) || at.Node.UUID == re.node.ID().UUID
+		tried := slices.Contains(readFrom, i) || location.Node.UUID == re.node.ID().UUID
 		if tried && (dfs.Is(err, dfs.Corrupt) || dfs.Is(err, dfs.ReplicaNotFound)) {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("datanode: digest of %v on %s: %w", src.Block, at.Node.UUID, err)
+			return fmt.Errorf("datanode: digest of %v on %s: %w", src.Block, location.Node.UUID, err)
 		}
+
 		if got.Contradicts(want) {
 			// If the expected digest was computed from parts of several replicas, any of them could
 			// be the corrupt one, so report none.
 			if len(readFrom) <= 1 {
-				re.reportCorruptReplica(src.Block, at, &checksumMismatchError{source: src.Block.ID, location: i})
+				mismatch := &checksumMismatchError{source: src.Block.ID, location: i}
+				re.reportCorruptReplica(src.Block, location, mismatch)
 			}
 			return dfs.Errorf(dfs.Corrupt, "the replica of %v on %s has the SHA-256 digest %v instead of %v",
-				src.Block, at.Node.UUID, got, want)
+				src.Block, location.Node.UUID, got, want)
 		}
 	}
 	return nil
@@ -124,14 +138,17 @@ func (re *Reconstructor) VerifyDigest(cmd protocol.Command, done func(*protocol.
 	re.enqueue(job{jobVerifyDigest, done, cmd})
 }
 
-func (re *Reconstructor) executeVerifySHA256Command(cmd protocol.Command) *protocol.ReconstructionResult {
+func (re *Reconstructor) executeVerifySHA256Command(
+	cmd protocol.Command,
+) *protocol.ReconstructionResult {
 	replica, _ := re.store.Lookup(cmd.Block.ID) // a missing replica makes hashLocalReplica fail below
 	own, err := re.hashLocalReplica(re.ctx, cmd.Block)
 	if err == nil {
 		err = verifyAgainstRecordedDigest(cmd.Block, own.Digest, cmd.Sum.Digest)
 	}
 	if errors.Is(err, errWrongDigest) {
-		re.reportCorruptReplica(cmd.Block, &protocol.Target{Node: re.node.ID(), Storage: replica.Storage}, &checksumMismatchError{source: cmd.Block.ID})
+		self := &protocol.Target{Node: re.node.ID(), Storage: replica.Storage}
+		re.reportCorruptReplica(cmd.Block, self, &checksumMismatchError{source: cmd.Block.ID})
 	}
 	return re.newReconstructionResult(cmd, Result{Replica: replica, CRC: own.CRC, Digest: own.Digest}, err)
 }

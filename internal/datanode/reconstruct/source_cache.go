@@ -12,9 +12,10 @@ import (
 // Limits for asking the NameNode which blocks can reconstruct a lost block, and for caching its
 // responses.
 const (
-	sourceCacheTTL      = 2 * time.Second
-	sourceCacheSize     = 4096
-	sourceLookupTimeout = 5 * time.Second // lookup timeout; short, as the client can try other DataNodes
+	sourceCacheTTL  = 2 * time.Second
+	sourceCacheSize = 4096
+	// sourceLookupTimeout is short, because the client can try other DataNodes.
+	sourceLookupTimeout = 5 * time.Second
 )
 
 // sourceCache briefly caches, for each lost block, the NameNode's list of blocks from which to
@@ -44,43 +45,45 @@ type sourceLookup struct {
 // lookupSources returns the blocks from which b can be reconstructed, from the cache or the
 // NameNode. Concurrent callers share one RPC. It returns dfs.ReplicaNotFound if there are no such
 // blocks.
-func (re *Reconstructor) lookupSources(ctx context.Context, b dfs.Block) (reply *control.SourcesReply, cached bool, err error) {
-	c := &re.sourceCache
-	c.mu.Lock()
-	k, ok := c.entries[b.ID]
-	cached = ok && time.Now().Before(k.expires)
+func (re *Reconstructor) lookupSources(
+	ctx context.Context, b dfs.Block,
+) (reply *control.SourcesReply, cached bool, err error) {
+	cache := &re.sourceCache
+	cache.mu.Lock()
+	entry, ok := cache.entries[b.ID]
+	cached = ok && time.Now().Before(entry.expires)
 	if cached {
-		c.mu.Unlock()
-		reply = k.reply
+		cache.mu.Unlock()
+		reply = entry.reply
 	} else {
-		q, running := c.inFlight[b.ID]
+		lookup, running := cache.inFlight[b.ID]
 		if !running {
-			q = &sourceLookup{done: make(chan struct{})}
-			c.inFlight[b.ID] = q
+			lookup = &sourceLookup{done: make(chan struct{})}
+			cache.inFlight[b.ID] = lookup
 		}
-		c.mu.Unlock()
+		cache.mu.Unlock()
+
 		if !running {
-			q.reply, q.err = re.fetchSources(b)
-			c.mu.Lock()
-			delete(c.inFlight, b.ID)
-			c.mu.Unlock()
-			close(q.done)
+			lookup.reply, lookup.err = re.fetchSources(b)
+			cache.mu.Lock()
+			delete(cache.inFlight, b.ID)
+			cache.mu.Unlock()
+			close(lookup.done)
 		}
+
 		select {
-		case <-q.done:
+		case <-lookup.done:
 		case <-ctx.Done():
 			return nil, false, &dfs.Error{Kind: dfs.Canceled, Op: "sources", Err: ctx.Err()}
 		}
-		if q.err != nil {
-			return nil, false, dfs.Errorf(
-				dfs.ReplicaNotFound,
+		if lookup.err != nil {
+			return nil, false, dfs.Errorf(dfs.ReplicaNotFound,
 				"Replica not found for %v, and no NameNode returned sources to reconstruct it from: %v",
-				b,
-				q.err,
-			)
+				b, lookup.err)
 		}
-		reply = q.reply
+		reply = lookup.reply
 	}
+
 	if reply == nil || reply.Block.GenStamp < b.GenStamp {
 		return nil, cached, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v", b)
 	}
@@ -93,6 +96,7 @@ func (re *Reconstructor) fetchSources(b dfs.Block) (*control.SourcesReply, error
 	re.counters.SourceLookups.Add(1)
 	ctx, cancel := context.WithTimeout(re.ctx, min(re.cfg.DialTimeout, sourceLookupTimeout))
 	defer cancel()
+
 	reply, err := re.node.Sources(ctx, b)
 	if err == nil {
 		re.sourceCache.put(b.ID, reply)
@@ -106,9 +110,10 @@ func (c *sourceCache) put(id dfs.BlockID, reply *control.SourcesReply) {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if len(c.entries) >= sourceCacheSize {
-		for old, k := range c.entries {
-			if now.After(k.expires) {
+		for old, entry := range c.entries {
+			if now.After(entry.expires) {
 				delete(c.entries, old)
 			}
 		}

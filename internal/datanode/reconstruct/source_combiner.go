@@ -78,22 +78,29 @@ func (re *Reconstructor) newSourceCombiner(
 	pieceSize int,
 	opt readOptions,
 ) *sourceCombiner {
-	x := &sourceCombiner{m: re, opt: opt, sources: sources, at: off, end: end, piece: int(min(int64(pieceSize), max(1, end-off)))}
-	x.ctx, x.cancel = context.WithCancel(ctx)
+	c := &sourceCombiner{
+		m:       re,
+		opt:     opt,
+		sources: sources,
+		at:      off,
+		end:     end,
+		piece:   int(min(int64(pieceSize), max(1, end-off))),
+	}
+	c.ctx, c.cancel = context.WithCancel(ctx)
 
-	own, others := sources, []protocol.BlockSource(nil)
+	direct, chained := sources, []protocol.BlockSource(nil)
 	if opt.chain && (opt.strict || end-off >= MinChainLength) {
-		own, others = re.splitLocalAndRemoteSources(sources)
+		direct, chained = re.splitLocalAndRemoteSources(sources)
 	}
-	if len(others) == 1 { // one remote source is read directly, without a chain
-		own, others = sources, nil
+	if len(chained) == 1 { // one remote source is read directly, without a chain
+		direct, chained = sources, nil
 	}
 
-	x.startDirectReads(own)
-	if len(others) > 0 {
-		x.startSourceReader(newChainReader(re, others, off, end, x.piece, &x.opt))
+	c.startDirectReads(direct)
+	if len(chained) > 0 {
+		c.startSourceReader(newChainReader(re, chained, off, end, c.piece, &c.opt))
 	}
-	return x
+	return c
 }
 
 func (c *sourceCombiner) startDirectReads(sources []protocol.BlockSource) {
@@ -134,6 +141,7 @@ func (c *sourceCombiner) nextPiece(dst []byte) (read int, err error) {
 			return read, err
 		}
 	}
+
 	clear(dst[longest:])
 	c.advanceToNextPiece()
 	return read, nil
@@ -149,7 +157,8 @@ func (c *sourceCombiner) collectSourcePieces() (totalBytes, maxPieceLen int, err
 		if in.end <= c.at {
 			continue
 		}
-		b, ok := <-in.pieces
+
+		piece, ok := <-in.pieces
 		if !ok && c.fallBackToDirectReads(in) {
 			continue
 		}
@@ -157,9 +166,10 @@ func (c *sourceCombiner) collectSourcePieces() (totalBytes, maxPieceLen int, err
 			c.failed = in
 			return totalBytes, maxPieceLen, in.err
 		}
-		totalBytes += len(b)
-		maxPieceLen = max(maxPieceLen, len(b))
-		c.parts, c.from = append(c.parts, b), append(c.from, in)
+
+		totalBytes += len(piece)
+		maxPieceLen = max(maxPieceLen, len(piece))
+		c.parts, c.from = append(c.parts, piece), append(c.from, in)
 	}
 	return totalBytes, maxPieceLen, nil
 }
@@ -180,8 +190,10 @@ func (c *sourceCombiner) fallBackToDirectReads(in *sourceReader) bool {
 	if in.chain == nil || c.opt.strict || c.opt.factors != nil || c.ctx.Err() != nil {
 		return false
 	}
+
 	c.m.counters.BrokenChains.Add(1)
-	c.m.cfg.Log.Info("reconstruction chain failed", "from", in.chain[0].Block.String(), "links", len(in.chain), "at", c.at, "err", in.err)
+	c.m.cfg.Log.Info("reconstruction chain failed",
+		"from", in.chain[0].Block.String(), "links", len(in.chain), "at", c.at, "err", in.err)
 	in.end, in.err = c.at, nil // read nothing more from the failed chain of DataNodes
 	c.startDirectReads(in.chain)
 	return true

@@ -75,10 +75,19 @@ type sourceReader struct {
 	validationCRC uint32
 }
 
-func newSourceReader(m *Reconstructor, src protocol.BlockSource, off, end int64, pieceSize int, opt *readOptions) *sourceReader {
+func newSourceReader(
+	re *Reconstructor, src protocol.BlockSource, off, end int64, pieceSize int, opt *readOptions,
+) *sourceReader {
 	end = max(0, min(end, src.Block.Length))
-	in := &sourceReader{m: m, src: src, opt: opt, end: end, piece: pieceSize,
-		pieces: make(chan []byte, readAhead), free: make(chan []byte, readAhead)}
+	in := &sourceReader{
+		m:      re,
+		src:    src,
+		opt:    opt,
+		end:    end,
+		piece:  pieceSize,
+		pieces: make(chan []byte, readAhead),
+		free:   make(chan []byte, readAhead),
+	}
 	in.start = min(off, end)
 	in.at = in.start
 	for range readAhead {
@@ -113,14 +122,19 @@ func (e *checksumMismatchError) Error() string {
 // run reads the source block's whole range and then closes the pieces channel.
 func (in *sourceReader) run(ctx context.Context) {
 	defer close(in.pieces)
+
 	in.err = in.readWithRetry(ctx)
-	if in.err == nil && in.wantCRC && in.src.HasCRC && (in.crc != in.src.CRC || in.src.Digest.Contradicts(digestFromHash(in.hash))) {
-		wrong := &checksumMismatchError{source: in.src.Block.ID, location: -1, got: in.crc, want: in.src.CRC}
+	if in.err != nil || !in.wantCRC || !in.src.HasCRC {
+		return
+	}
+
+	if in.crc != in.src.CRC || in.src.Digest.Contradicts(digestFromHash(in.hash)) {
+		mismatch := &checksumMismatchError{source: in.src.Block.ID, location: -1, got: in.crc, want: in.src.CRC}
 		if len(in.usedLocations) == 1 {
-			wrong.location = in.usedLocations[0]
-			in.m.reportCorruptReplica(in.src.Block, &in.src.Targets[wrong.location], wrong)
+			mismatch.location = in.usedLocations[0]
+			in.m.reportCorruptReplica(in.src.Block, &in.src.Targets[mismatch.location], mismatch)
 		}
-		in.err = wrong
+		in.err = mismatch
 	}
 }
 
@@ -139,8 +153,8 @@ func (in *sourceReader) readWithRetry(ctx context.Context) error {
 	for range 2 {
 		began := in.at
 		for _, i := range in.locationsLocalFirst() {
-			at, before := &in.src.Targets[i], in.at
-			err := in.readFrom(ctx, at)
+			location, before := &in.src.Targets[i], in.at
+			err := in.readFrom(ctx, location)
 			if in.at > before || (in.start == in.end && err == nil) {
 				in.usedLocations = append(in.usedLocations, i)
 			}
@@ -148,16 +162,20 @@ func (in *sourceReader) readWithRetry(ctx context.Context) error {
 				return nil
 			}
 			if ctx.Err() != nil {
-				return &dfs.Error{Kind: dfs.Canceled, Op: "read " + in.src.Block.String(), Err: context.Cause(ctx)}
+				return &dfs.Error{
+					Kind: dfs.Canceled,
+					Op:   "read " + in.src.Block.String(),
+					Err:  context.Cause(ctx),
+				}
 			}
 
 			isReportable := in.opt.reportCorrupt && dfs.Is(err, dfs.Corrupt) &&
-				at.Node.UUID != in.m.node.ID().UUID
+				location.Node.UUID != in.m.node.ID().UUID
 			if isReportable && !slices.Contains(reported, i) {
 				reported = append(reported, i)
-				in.m.reportCorruptReplica(in.src.Block, at, err)
+				in.m.reportCorruptReplica(in.src.Block, location, err)
 			}
-			errs = append(errs, fmt.Errorf("datanode: %v of %s: %w", in.src.Block, at.Node.UUID, err))
+			errs = append(errs, fmt.Errorf("datanode: %v of %s: %w", in.src.Block, location.Node.UUID, err))
 		}
 		if in.at == began {
 			break
@@ -181,40 +199,44 @@ func (in *sourceReader) locationsLocalFirst() (order []int) {
 }
 
 func (in *sourceReader) readFrom(ctx context.Context, location *protocol.Target) error {
-	s, err := in.open(ctx, location)
+	stream, err := in.open(ctx, location)
 	if err != nil {
 		return err
 	}
+
 	for in.at < in.end {
-		var b []byte
+		var buf []byte
 		select {
-		case b = <-in.free:
+		case buf = <-in.free:
 		case <-ctx.Done():
-			s.close(false)
+			stream.close(false)
 			return ctx.Err()
 		}
-		if b == nil {
-			b = getPooledBuffer(in.piece)
+		if buf == nil {
+			buf = getPooledBuffer(in.piece)
 		}
-		b = b[:min(int64(in.piece), in.end-in.at)]
-		if err := s.fill(b); err != nil {
-			in.free <- b
-			s.close(false)
+
+		buf = buf[:min(int64(in.piece), in.end-in.at)]
+		if err := stream.fill(buf); err != nil {
+			in.free <- buf
+			stream.close(false)
 			return err
 		}
+
 		if in.wantCRC {
-			in.crc = s.updateCRC(in.crc, b)
+			in.crc = stream.updateCRC(in.crc, buf)
 		}
 		if in.hash != nil {
-			_, _ = in.hash.Write(b) // writing to a hash never fails
+			_, _ = in.hash.Write(buf) // writing to a hash never fails
 		}
-		in.at += int64(len(b))
-		in.pieces <- b
+		in.at += int64(len(buf))
+		in.pieces <- buf
 	}
+
 	if in.chain != nil && in.opt.factors != nil {
-		in.validationCRC, err = s.(*remoteStream).readChainValidationCRC()
+		in.validationCRC, err = stream.(*remoteStream).readChainValidationCRC()
 	}
-	s.close(err == nil)
+	stream.close(err == nil)
 	return err
 }
 
@@ -265,21 +287,29 @@ func (in *sourceReader) open(ctx context.Context, location *protocol.Target) (re
 
 func (in *sourceReader) openLocal(ctx context.Context) (replicaStream, error) {
 	b := in.src.Block
-	x, err := in.m.store.Lookup(b.ID)
-	if err != nil || x.State != dfs.ReplicaFinalized || x.Block != b {
+	replica, err := in.m.store.Lookup(b.ID)
+	if err != nil || replica.State != dfs.ReplicaFinalized || replica.Block != b {
 		return nil, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v of %d bytes", b, b.Length)
 	}
-	r, err := in.m.store.OpenReader(ctx, blockstore.ReadOptions{Block: b, Offset: in.at, Length: in.end - in.at, Verify: true})
+
+	opt := blockstore.ReadOptions{Block: b, Offset: in.at, Length: in.end - in.at, Verify: true}
+	r, err := in.m.store.OpenReader(ctx, opt)
 	if err != nil {
 		return nil, err
 	}
-	typ, per := r.Checksum()
-	in.checksum = datatransfer.Checksum{Type: typ, BytesPer: uint32(per)}
-	s := &localStream{r: r, chunk: per, skip: int(in.at - r.StartOffset()), bytesRead: &in.m.counters.LocalBytes}
-	if typ == dfs.ChecksumCRC32C {
-		s.composer = raid.CRC32C.NewCRCComposer(int64(per), 0)
+
+	typ, chunkSize := r.Checksum()
+	in.checksum = datatransfer.Checksum{Type: typ, BytesPer: uint32(chunkSize)}
+	stream := &localStream{
+		r:         r,
+		chunk:     chunkSize,
+		skip:      int(in.at - r.StartOffset()),
+		bytesRead: &in.m.counters.LocalBytes,
 	}
-	return s, nil
+	if typ == dfs.ChecksumCRC32C {
+		stream.composer = raid.CRC32C.NewCRCComposer(int64(chunkSize), 0)
+	}
+	return stream, nil
 }
 
 // localStream reads a local replica.
@@ -304,6 +334,7 @@ func (l *localStream) fill(p []byte) error {
 	if l.direct {
 		l.composer.Reset()
 	}
+
 	for len(p) > 0 {
 		if len(l.rest) > 0 {
 			n := copy(p, l.rest)
@@ -312,18 +343,22 @@ func (l *localStream) fill(p []byte) error {
 			l.direct = false
 			continue
 		}
-		whole := p[:len(p)/l.chunk*l.chunk]
-		apart := l.skip > 0 || len(whole) == 0
-		if apart {
+
+		// The replica is read in whole checksum chunks. A chunk of which p needs only a part goes
+		// through l.buf.
+		dst := p[:len(p)/l.chunk*l.chunk]
+		isBuffered := l.skip > 0 || len(dst) == 0
+		if isBuffered {
 			if l.buf == nil {
 				l.buf = make([]byte, l.chunk)
 			}
-			whole, l.direct = l.buf, false
+			dst, l.direct = l.buf, false
 		}
-		if need := (len(whole) + l.chunk - 1) / l.chunk * 4; cap(l.sums) < need {
+		if need := (len(dst) + l.chunk - 1) / l.chunk * 4; cap(l.sums) < need {
 			l.sums = make([]byte, need)
 		}
-		n, err := l.r.Read(whole, l.sums[:cap(l.sums)])
+
+		n, err := l.r.Read(dst, l.sums[:cap(l.sums)])
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
@@ -331,11 +366,12 @@ func (l *localStream) fill(p []byte) error {
 			return err
 		}
 		l.bytesRead.Add(int64(n))
+
 		if l.direct {
 			l.composer.Add(l.sums[:cap(l.sums)], int64(n))
 		}
-		if apart {
-			l.rest, l.skip = whole[min(l.skip, n):n], 0
+		if isBuffered {
+			l.rest, l.skip = dst[min(l.skip, n):n], 0
 		} else {
 			p = p[n:]
 		}
@@ -354,11 +390,15 @@ func (l *localStream) close(bool) { _ = l.r.Close() } // closing a read-only rep
 
 // openRemote reads from another DataNode with an ordinary READ_BLOCK request.
 func (in *sourceReader) openRemote(ctx context.Context, location *protocol.Target) (replicaStream, error) {
-	return in.openStream(ctx, location, func(c *datatransfer.Conn) (*datatransfer.BlockReader, error) {
-		return c.StartRead(&datatransfer.ReadRequest{
-			Block: in.m.blockRefWithReadToken(in.src.Block, in.opt.tokens), Client: in.opt.client, Offset: in.at, Length: in.end - in.at,
+	start := func(conn *datatransfer.Conn) (*datatransfer.BlockReader, error) {
+		return conn.StartRead(&datatransfer.ReadRequest{
+			Block:  in.m.blockRefWithReadToken(in.src.Block, in.opt.tokens),
+			Client: in.opt.client,
+			Offset: in.at,
+			Length: in.end - in.at,
 		})
-	})
+	}
+	return in.openStream(ctx, location, start)
 }
 
 // openStream connects to a DataNode and calls start to begin the read.
@@ -372,18 +412,21 @@ func (in *sourceReader) openStream(
 	if err != nil {
 		return nil, err
 	}
-	s := &remoteStream{m: in.m, c: datatransfer.NewConn(nc), timeout: timeout}
-	s.stop = context.AfterFunc(ctx, func() { _ = nc.Close() }) // closing the connection interrupts a blocked read
-	if err := nc.SetDeadline(time.Now().Add(s.timeout)); err != nil {
-		s.close(false)
+
+	stream := &remoteStream{m: in.m, c: datatransfer.NewConn(nc), timeout: timeout}
+	// Closing the connection interrupts a blocked read.
+	stream.stop = context.AfterFunc(ctx, func() { _ = nc.Close() })
+	if err := nc.SetDeadline(time.Now().Add(stream.timeout)); err != nil {
+		stream.close(false)
 		return nil, err
 	}
-	if s.br, err = start(s.c); err != nil {
-		s.close(false)
+	if stream.br, err = start(stream.c); err != nil {
+		stream.close(false)
 		return nil, err
 	}
-	in.checksum = s.br.Checksum()
-	return s, nil
+
+	in.checksum = stream.br.Checksum()
+	return stream, nil
 }
 
 // remoteStream reads a replica from another DataNode.
@@ -402,6 +445,7 @@ func (r *remoteStream) fill(p []byte) error {
 	if err := r.c.Net.SetReadDeadline(time.Now().Add(r.timeout)); err != nil {
 		return err
 	}
+
 	for len(p) > 0 {
 		if len(r.rest) == 0 {
 			var err error
@@ -445,7 +489,10 @@ func (r *remoteStream) close(complete bool) {
 
 // reportCorruptReplica reports a corrupt replica, local or remote, to the NameNodes.
 func (re *Reconstructor) reportCorruptReplica(b dfs.Block, location *protocol.Target, err error) {
-	re.cfg.Log.Error("corrupt replica", "block", b.String(), "node", location.Node.UUID, "storage", location.Storage, "err", err)
+	re.cfg.Log.Error("corrupt replica",
+		"block", b.String(), "node", location.Node.UUID, "storage", location.Storage, "err", err)
 	re.counters.CorruptReplicas.Add(1)
-	re.node.ReportCorrupt(b, location, !dfs.Is(err, dfs.Corrupt)) // dfs.Corrupt means the replica failed its own checksums
+
+	// A dfs.Corrupt error means that the replica failed its own checksums.
+	re.node.ReportCorrupt(b, location, !dfs.Is(err, dfs.Corrupt))
 }

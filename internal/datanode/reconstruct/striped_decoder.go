@@ -55,49 +55,51 @@ type stripedDecoder struct {
 
 // newStripedDecoder returns a decoder that reconstructs the first want.Length bytes of the internal
 // block want. It fails if the arguments don't describe a valid block group.
-func newStripedDecoder(s *protocol.Stripe, want dfs.Block, sources []protocol.BlockSource) (*stripedDecoder, error) {
-	p := &s.Policy
-	isValidGroup := p.Valid() && s.Group.ID.IsStriped() && s.Group.ID.Index() == 0
+func newStripedDecoder(
+	stripe *protocol.Stripe, want dfs.Block, sources []protocol.BlockSource,
+) (*stripedDecoder, error) {
+	policy := &stripe.Policy
+	isValidGroup := policy.Valid() && stripe.Group.ID.IsStriped() && stripe.Group.ID.Index() == 0
 	isInGroup := func(id dfs.BlockID) bool {
-		return id.Group() == s.Group.ID && id.Index() < p.TotalUnits()
+		return id.Group() == stripe.Group.ID && id.Index() < policy.TotalUnits()
 	}
 	if !isValidGroup || !isInGroup(want.ID) ||
-		want.Length <= 0 || want.Length > p.InternalBlockLength(s.Group.Length, want.ID.Index()) {
-		return nil, dfs.Errorf(
-			dfs.IllegalArgument,
+		want.Length <= 0 || want.Length > policy.InternalBlockLength(stripe.Group.Length, want.ID.Index()) {
+		return nil, dfs.Errorf(dfs.IllegalArgument,
 			"%v of %d bytes is not an internal block of block group %v of %d bytes in %s",
-			want,
-			want.Length,
-			s.Group,
-			s.Group.Length,
-			p,
-		)
+			want, want.Length, stripe.Group, stripe.Group.Length, policy)
 	}
 
-	code, err := raid.NewCode(p.Codec, p.Data, p.Parity)
+	code, err := raid.NewCode(policy.Codec, policy.Data, policy.Parity)
 	if err != nil {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "block group %v in %s: %v", s.Group, p, err)
+		return nil, dfs.Errorf(dfs.IllegalArgument, "block group %v in %s: %v", stripe.Group, policy, err)
 	}
-	g := &stripedDecoder{code: code, target: want}
-	for i := range p.TotalUnits() {
-		g.actualIndex[i] = i
-		if p.InternalBlockLength(s.Group.Length, i) == 0 {
-			g.empty = append(g.empty, i)
+	dec := &stripedDecoder{code: code, target: want}
+	for i := range policy.TotalUnits() {
+		dec.actualIndex[i] = i
+		if policy.InternalBlockLength(stripe.Group.Length, i) == 0 {
+			dec.empty = append(dec.empty, i)
 		}
 	}
 
 	for _, src := range sources {
 		id := src.Block.ID
 		if !isInGroup(id) {
-			return nil, dfs.Errorf(dfs.IllegalArgument, "the source %v is not an internal block of block group %v in %s", src.Block, s.Group, p)
+			return nil, dfs.Errorf(dfs.IllegalArgument,
+				"the source %v is not an internal block of block group %v in %s",
+				src.Block, stripe.Group, policy)
 		}
-		if at := slices.IndexFunc(g.usable, func(u protocol.BlockSource) bool { return u.Block.ID == id }); at >= 0 {
-			g.usable[at].Targets = slices.Concat(g.usable[at].Targets, src.Targets)
-		} else if id != want.ID && len(src.Targets) > 0 && !slices.Contains(g.empty, id.Index()) {
-			g.usable = append(g.usable, protocol.BlockSource{Block: p.InternalBlock(s.Group, id.Index()), Targets: src.Targets})
+
+		// Merge the locations of an internal block that is listed more than once.
+		isSameBlock := func(usable protocol.BlockSource) bool { return usable.Block.ID == id }
+		if at := slices.IndexFunc(dec.usable, isSameBlock); at >= 0 {
+			dec.usable[at].Targets = slices.Concat(dec.usable[at].Targets, src.Targets)
+		} else if id != want.ID && len(src.Targets) > 0 && !slices.Contains(dec.empty, id.Index()) {
+			block := policy.InternalBlock(stripe.Group, id.Index())
+			dec.usable = append(dec.usable, protocol.BlockSource{Block: block, Targets: src.Targets})
 		}
 	}
-	return g, nil
+	return dec, nil
 }
 
 // minSources returns how many internal blocks must be read to reconstruct a lost one.
@@ -110,25 +112,28 @@ func (d *stripedDecoder) decodeCoefficients(sources []protocol.BlockSource, targ
 	for _, src := range sources {
 		have = append(have, d.actualIndex[src.Block.ID.Index()])
 	}
-	f, err := d.code.Coefficients(append(have, d.empty...), targetIndex)
+	coefficients, err := d.code.Coefficients(append(have, d.empty...), targetIndex)
 	if err != nil {
 		return nil, err
 	}
+
 	byIndex := make([]byte, dfs.MaxBlocksInGroup)
 	for i, src := range sources {
-		byIndex[src.Block.ID.Index()] = f[i]
+		byIndex[src.Block.ID.Index()] = coefficients[i]
 	}
 	return byIndex, nil
 }
 
 // parityCheckCoefficients returns the coefficients with which the given blocks sum to zero.
-func (d *stripedDecoder) parityCheckCoefficients(sources []protocol.BlockSource, extra *protocol.BlockSource) ([]byte, error) {
+func (d *stripedDecoder) parityCheckCoefficients(
+	sources []protocol.BlockSource, extra *protocol.BlockSource,
+) ([]byte, error) {
 	i := extra.Block.ID.Index()
-	f, err := d.decodeCoefficients(sources, d.actualIndex[i])
+	coefficients, err := d.decodeCoefficients(sources, d.actualIndex[i])
 	if err == nil {
-		f[i] = 1
+		coefficients[i] = 1
 	}
-	return f, err
+	return coefficients, err
 }
 
 // chooseSources selects the sources and their coefficients. It includes extra sources for
@@ -139,42 +144,35 @@ func (d *stripedDecoder) parityCheckCoefficients(sources []protocol.BlockSource,
 // equation, swapping them would go undetected. In that case a second extra block is read, and a
 // multiple of its equation is added to make all coefficients distinct.
 func (d *stripedDecoder) chooseSources() ([]protocol.BlockSource, *control.Factors, error) {
-	n := d.minSources()
+	needed := d.minSources()
 	switch {
-	case len(d.usable) < n:
-		return nil, nil, dfs.Errorf(
-			dfs.Unavailable,
+	case len(d.usable) < needed:
+		return nil, nil, dfs.Errorf(dfs.Unavailable,
 			"cannot reconstruct %v: %d internal blocks of its block group are readable, and %d are needed",
-			d.target,
-			len(d.usable),
-			n,
-		)
-	case len(d.usable) == n && d.validationFailed:
-		return nil, nil, dfs.Errorf(
-			dfs.Corrupt,
+			d.target, len(d.usable), needed)
+	case len(d.usable) == needed && d.validationFailed:
+		return nil, nil, dfs.Errorf(dfs.Corrupt,
 			"cannot reconstruct %v: %v, and no spare internal block is left for verification",
-			d.target,
-			errValidationFailed,
-		)
+			d.target, errValidationFailed)
 	}
 
-	first, err := d.decodeCoefficients(d.usable[:n], d.target.ID.Index())
-	if err != nil || len(d.usable) == n {
+	first, err := d.decodeCoefficients(d.usable[:needed], d.target.ID.Index())
+	if err != nil || len(d.usable) == needed {
 		return d.usable, &control.Factors{First: first, Second: first}, err
 	}
 
-	second, err := d.parityCheckCoefficients(d.usable[:n], &d.usable[n])
+	second, err := d.parityCheckCoefficients(d.usable[:needed], &d.usable[needed])
 	if err != nil {
 		return nil, nil, err
 	}
-	sources := d.usable[:n+1]
-	if !hasDistinctCoefficients(second, sources) && len(d.usable) > n+1 {
-		other, err := d.parityCheckCoefficients(d.usable[:n], &d.usable[n+1])
+	sources := d.usable[:needed+1]
+	if !hasDistinctCoefficients(second, sources) && len(d.usable) > needed+1 {
+		other, err := d.parityCheckCoefficients(d.usable[:needed], &d.usable[needed+1])
 		for times := 1; times < 256 && err == nil; times++ {
 			both := slices.Clone(second)
 			raid.MulAdd(both, byte(times), other)
-			if hasDistinctCoefficients(both, d.usable[:n+2]) {
-				second, sources = both, d.usable[:n+2]
+			if hasDistinctCoefficients(both, d.usable[:needed+2]) {
+				second, sources = both, d.usable[:needed+2]
 				break
 			}
 		}
@@ -199,7 +197,8 @@ func hasDistinctCoefficients(factors []byte, sources []protocol.BlockSource) boo
 }
 
 func (d *stripedDecoder) dropSource(id dfs.BlockID) {
-	d.usable = slices.DeleteFunc(slices.Clone(d.usable), func(u protocol.BlockSource) bool { return u.Block.ID == id })
+	isDropped := func(src protocol.BlockSource) bool { return src.Block.ID == id }
+	d.usable = slices.DeleteFunc(slices.Clone(d.usable), isDropped)
 }
 
 // decodeWithRetry calls use with a combiner for the target block until use succeeds. use must read
@@ -222,15 +221,16 @@ func (re *Reconstructor) decodeWithRetry(
 			return false, errors.Join(append([]error{err}, dec.errs...)...)
 		}
 
+		// The striped read timeout applies only if a spare block can replace a stalled source.
 		opt.factors, opt.timeout = factors, 0
 		if len(dec.usable) > len(sources) {
 			opt.timeout = re.cfg.Striped.ReadTimeout
 		}
-		x := re.newSourceCombiner(ctx, sources, 0, dec.target.Length, pieceSize, opt)
-		err = use(x)
-		x.close()
+		combiner := re.newSourceCombiner(ctx, sources, 0, dec.target.Length, pieceSize, opt)
+		err = use(combiner)
+		combiner.close()
 
-		failed := x.failed
+		failed := combiner.failed
 		if errors.Is(err, errValidationFailed) {
 			dec.validationFailed = true
 			re.counters.Striped.Invalid.Add(1)
@@ -245,10 +245,12 @@ func (re *Reconstructor) decodeWithRetry(
 			return err == nil && len(sources) > dec.minSources(), err
 		case failed.chain != nil:
 			re.counters.BrokenChains.Add(1)
-			re.cfg.Log.Info("reconstruction chain failed", "from", failed.chain[0].Block.String(), "links", len(failed.chain), "err", err)
+			re.cfg.Log.Info("reconstruction chain failed",
+				"from", failed.chain[0].Block.String(), "links", len(failed.chain), "err", err)
 			opt.chain = false
 		default:
-			re.cfg.Log.Info("excluding internal block from reconstruction", "block", failed.src.Block.String(), "for", dec.target.String(), "err", err)
+			re.cfg.Log.Info("excluding internal block from reconstruction",
+				"block", failed.src.Block.String(), "for", dec.target.String(), "err", err)
 			dec.errs, opt.chain = append(dec.errs, err), mayChain
 			dec.dropSource(failed.src.Block.ID)
 		}
@@ -258,13 +260,14 @@ func (re *Reconstructor) decodeWithRetry(
 // ReadLostInternalBlock calls read with a Reader that reconstructs the internal block b from
 // sources, without storing it. If a source fails, it calls read again with a new Reader.
 func (re *Reconstructor) ReadLostInternalBlock(
-	ctx context.Context, s *protocol.Stripe, b dfs.Block, sources []protocol.BlockSource,
+	ctx context.Context, stripe *protocol.Stripe, b dfs.Block, sources []protocol.BlockSource,
 	read func(*Reader) error,
 ) error {
-	dec, err := newStripedDecoder(s, b, sources)
+	dec, err := newStripedDecoder(stripe, b, sources)
 	if err != nil {
 		return err
 	}
+
 	sum, err := re.probeChecksumType(ctx, dec, nil)
 	if err != nil {
 		return err
@@ -279,8 +282,8 @@ func (re *Reconstructor) decodeToReader(
 ) error {
 	pieceSize := choosePieceSize(dec.target.Length, int64(sum.BytesPer), packetSize)
 	opt := readOptions{client: DegradedReadClient, tokens: tokens}
-	_, err := re.decodeWithRetry(ctx, dec, pieceSize, opt, func(x *sourceCombiner) error {
-		r := newReader(re, dec.target, sum, protocol.BlockSum{}, x)
+	_, err := re.decodeWithRetry(ctx, dec, pieceSize, opt, func(combiner *sourceCombiner) error {
+		r := newReader(re, dec.target, sum, protocol.BlockSum{}, combiner)
 		defer r.Close()
 		if err := r.computeFirstPiece(); err != nil {
 			return err
@@ -292,72 +295,83 @@ func (re *Reconstructor) decodeToReader(
 
 // reconstructInternalBlock implements EncodeOrReconstructBlock for an internal block of a block
 // group.
-func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd protocol.Command) (res Result, err error) {
-	if p := &cmd.Stripe.Policy; p.Valid() { // derive the generation stamp and length from the block group
-		unit := p.InternalBlock(cmd.Stripe.Group, cmd.Block.ID.Index())
-		cmd.Block.GenStamp, cmd.Block.Length = unit.GenStamp, unit.Length
+func (re *Reconstructor) reconstructInternalBlock(
+	ctx context.Context, cmd protocol.Command,
+) (res Result, err error) {
+	// Derive the generation stamp and length from the block group.
+	if policy := &cmd.Stripe.Policy; policy.Valid() {
+		internal := policy.InternalBlock(cmd.Stripe.Group, cmd.Block.ID.Index())
+		cmd.Block.GenStamp, cmd.Block.Length = internal.GenStamp, internal.Length
 	}
-	g, err := newStripedDecoder(cmd.Stripe, cmd.Block, cmd.Sources)
+
+	dec, err := newStripedDecoder(cmd.Stripe, cmd.Block, cmd.Sources)
 	if err != nil {
 		return res, err
 	}
-	sum, err := re.probeChecksumType(ctx, g, nil)
+	sum, err := re.probeChecksumType(ctx, dec, nil)
 	if err != nil {
 		return res, err
 	}
 
 	var old *Result // replica that already exists, if the command is a repeat or a repair
-	r, err := re.store.Lookup(cmd.Block.ID)
-	isFinalized := err == nil && r.State == dfs.ReplicaFinalized
-	if isFinalized && r.Block == cmd.Block {
-		self := protocol.Target{Node: re.node.ID(), Storage: r.Storage}
-		if own, err := re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: r.Block}, &self, true); err == nil {
-			old = &Result{Replica: r, CRC: own.CRC}
+	existing, err := re.store.Lookup(cmd.Block.ID)
+	isFinalized := err == nil && existing.State == dfs.ReplicaFinalized
+	if isFinalized && existing.Block == cmd.Block {
+		self := protocol.Target{Node: re.node.ID(), Storage: existing.Storage}
+		own, err := re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: existing.Block}, &self, true)
+		if err == nil {
+			old = &Result{Replica: existing, CRC: own.CRC}
 		}
 	}
 
+	write := func(combiner *sourceCombiner) (err error) {
+		// A replica that is finalized during the reconstruction may be the only one by then.
+		replace := isFinalized && (old == nil || len(combiner.sources) > dec.minSources())
+		res, err = re.writeComputedReplica(ctx, combiner, &cmd, sum, replace, old)
+		return err
+	}
+	pieceSize := choosePieceSize(cmd.Block.Length, int64(sum.BytesPer), maxPieceSize)
 	opt := readOptions{client: ReconstructClient, chain: true, reportCorrupt: true}
-	validated, err := re.decodeWithRetry(
-		ctx,
-		g,
-		choosePieceSize(cmd.Block.Length, int64(sum.BytesPer), maxPieceSize),
-		opt,
-		func(x *sourceCombiner) (err error) {
-			// A replica that is finalized during the reconstruction may be the only one by then.
-			replace := isFinalized && (old == nil || len(x.sources) > g.minSources())
-			res, err = re.writeComputedReplica(ctx, x, &cmd, sum, replace, old)
-			return err
-		},
-	)
+	validated, err := re.decodeWithRetry(ctx, dec, pieceSize, opt, write)
 	if err != nil {
 		return res, err
 	}
 
 	if !validated {
 		re.counters.Striped.Unvalidated.Add(1)
-		re.cfg.Log.Warn("internal block reconstructed without verification: no spare internal block is readable", "block", cmd.Block.String())
+		re.cfg.Log.Warn("internal block reconstructed without verification: "+
+			"no spare internal block is readable", "block", cmd.Block.String())
 	}
-	re.reportCorruptSources(g)
+	re.reportCorruptSources(dec)
 	return res, nil
 }
 
 // probeChecksumType asks the sources for their checksum type, because a reconstructed block must
 // have the same checksums as the lost one. An unresponsive source moves to the end of the list.
-func (re *Reconstructor) probeChecksumType(ctx context.Context, dec *stripedDecoder, tokens []*dfs.Token) (datatransfer.Checksum, error) {
-	errs := []error{dfs.Errorf(dfs.Unavailable, "cannot reconstruct %v: no other internal block of its block group is reachable", dec.target)}
+func (re *Reconstructor) probeChecksumType(
+	ctx context.Context, dec *stripedDecoder, tokens []*dfs.Token,
+) (datatransfer.Checksum, error) {
+	errs := []error{dfs.Errorf(dfs.Unavailable,
+		"cannot reconstruct %v: no other internal block of its block group is reachable", dec.target)}
 	for range len(dec.usable) {
 		src := dec.usable[0]
-		q := &datatransfer.ChecksumRequest{Block: re.blockRefWithReadToken(src.Block, tokens), Kind: datatransfer.ChecksumMD5CRC}
-		q.Block.Length = 1
-		r, err := re.fetchChecksumFromAnyReplica(ctx, q, src.Targets, re.cfg.Striped.ReadTimeout)
+		req := &datatransfer.ChecksumRequest{
+			Block: re.blockRefWithReadToken(src.Block, tokens),
+			Kind:  datatransfer.ChecksumMD5CRC,
+		}
+		req.Block.Length = 1
+		result, err := re.fetchChecksumFromAnyReplica(ctx, req, src.Targets, re.cfg.Striped.ReadTimeout)
 		if err == nil {
-			sum := datatransfer.Checksum{Type: r.Type, BytesPer: r.BytesPerCRC}
-			if sum.Type == dfs.ChecksumNull { // the block store needs checksums even if the sources have none
+			sum := datatransfer.Checksum{Type: result.Type, BytesPer: result.BytesPerCRC}
+			// The block store needs checksums even if the sources have none.
+			if sum.Type == dfs.ChecksumNull {
 				return datatransfer.DefaultChecksum, nil
 			}
 			return sum, sum.Validate()
 		}
-		errs, dec.usable = append(errs, err), append(dec.usable[1:], src)
+
+		errs = append(errs, err)
+		dec.usable = append(dec.usable[1:], src)
 	}
 	return datatransfer.Checksum{}, errors.Join(errs...)
 }
@@ -375,7 +389,7 @@ type validationSum struct {
 // data. It also updates the CRC of a second weighted sum, which later validates the result.
 func (c *sourceCombiner) decodePiece(dst []byte) {
 	var first, second [raid.MaxData + 1]byte
-	own := 0
+	directLen := 0
 	for i, in := range c.from {
 		first[i] = 1
 		// Apply coefficients only to sources that are read directly. A chain of DataNodes has
@@ -384,18 +398,21 @@ func (c *sourceCombiner) decodePiece(dst []byte) {
 			index := in.src.Block.ID.Index()
 			first[i] = c.opt.factors.First[index]
 			second[i] = c.opt.factors.Second[index]
-			own = max(own, len(c.parts[i]))
+			directLen = max(directLen, len(c.parts[i]))
 		}
 	}
-	s, start := &c.validation, time.Now()
+
+	validation, start := &c.validation, time.Now()
 	raid.Combine(dst, first[:], c.parts)
-	s.decoding = time.Since(start)
-	if s.buf == nil {
-		s.buf = getPooledBuffer(c.piece)
+	validation.decoding = time.Since(start)
+
+	if validation.buf == nil {
+		validation.buf = getPooledBuffer(c.piece)
 	}
-	raid.Combine(s.buf[:own], second[:], c.parts)
-	s.CRC, s.Length = crc32.Update(s.CRC, protocol.Castagnoli, s.buf[:own]), s.Length+int64(own)
-	s.validating = time.Since(start) - s.decoding
+	raid.Combine(validation.buf[:directLen], second[:], c.parts)
+	validation.CRC = crc32.Update(validation.CRC, protocol.Castagnoli, validation.buf[:directLen])
+	validation.Length += int64(directLen)
+	validation.validating = time.Since(start) - validation.decoding
 }
 
 // validationCRC returns the CRC32C that the reconstructed data must have, computed independently
@@ -416,29 +433,35 @@ func (c *sourceCombiner) validationCRC(start int64) uint32 {
 // the same block computed from a different combination of the sources.
 func (c *sourceCombiner) validateBlock(crc uint32) error {
 	if second := c.validationCRC(0); second != crc {
-		return fmt.Errorf("datanode: %w: they yield one internal block with CRC %08x, and another with %08x", errValidationFailed, crc, second)
+		return fmt.Errorf("datanode: %w: they yield one internal block with CRC %08x, and another with %08x",
+			errValidationFailed, crc, second)
 	}
 	return nil
 }
 
 // updateCountersAndThrottle updates the counters for the last reconstructed piece, and applies the
 // erasure coding rate limits.
-func (re *Reconstructor) updateCountersAndThrottle(ctx context.Context, sc *sourceCombiner, bytesWritten int, computeTime, writeTime time.Duration) error {
-	c := &re.counters.Striped
+func (re *Reconstructor) updateCountersAndThrottle(
+	ctx context.Context, combiner *sourceCombiner, bytesWritten int, computeTime, writeTime time.Duration,
+) error {
+	counters := &re.counters.Striped
 	read := 0
 	self := re.node.ID().UUID
-	for i, in := range sc.from {
-		read += len(sc.parts[i])
-		if !slices.ContainsFunc(in.src.Targets, func(at protocol.Target) bool { return at.Node.UUID == self }) {
-			c.RemoteBytes.Add(int64(len(sc.parts[i])))
+	isLocal := func(location protocol.Target) bool { return location.Node.UUID == self }
+	for i, in := range combiner.from {
+		read += len(combiner.parts[i])
+		if !slices.ContainsFunc(in.src.Targets, isLocal) {
+			counters.RemoteBytes.Add(int64(len(combiner.parts[i])))
 		}
 	}
-	c.ReadBytes.Add(int64(read))
-	c.WrittenBytes.Add(int64(bytesWritten))
-	c.Reading.Add(int64(computeTime - sc.validation.decoding - sc.validation.validating))
-	c.Decoding.Add(int64(sc.validation.decoding))
-	c.Validating.Add(int64(sc.validation.validating))
-	c.Writing.Add(int64(writeTime))
+
+	counters.ReadBytes.Add(int64(read))
+	counters.WrittenBytes.Add(int64(bytesWritten))
+	counters.Reading.Add(int64(computeTime - combiner.validation.decoding - combiner.validation.validating))
+	counters.Decoding.Add(int64(combiner.validation.decoding))
+	counters.Validating.Add(int64(combiner.validation.validating))
+	counters.Writing.Add(int64(writeTime))
+
 	if err := re.stripedReadLimit.Wait(ctx, read); err != nil {
 		return err
 	}
