@@ -22,17 +22,20 @@ func (s *rpcServer) lookupBlockTokenOwner(identifier []byte) (hadooprpc.TokenOwn
 func isTokenAuth(p *protocol.AuthInfo) bool { return p != nil && p.Method == protocol.AuthToken }
 
 func kerberosRequiredError(operation string) error {
-	return dfs.Errorf(dfs.Permission, "A block token allows only %s: %s needs Kerberos", visibleLengthMethod, operation)
+	return dfs.Errorf(dfs.Permission, "A block token allows only %s: %s needs Kerberos",
+		visibleLengthMethod, operation)
 }
 
 // restrictBlockTokenProtocols wraps an authorizer so that callers authenticated by block token can
 // use only ClientDatanodeProtocol.
-func restrictBlockTokenProtocols(next func(*hadooprpc.Peer, string) error) func(*hadooprpc.Peer, string) error {
-	return func(p *hadooprpc.Peer, protocol string) error {
-		if isTokenAuth(p.Proof) && protocol != "" && protocol != hdfspb.ClientDatanodeProtocol {
-			return kerberosRequiredError(protocol)
+func restrictBlockTokenProtocols(
+	next func(*hadooprpc.Peer, string) error,
+) func(*hadooprpc.Peer, string) error {
+	return func(peer *hadooprpc.Peer, protocolName string) error {
+		if isTokenAuth(peer.Proof) && protocolName != "" && protocolName != hdfspb.ClientDatanodeProtocol {
+			return kerberosRequiredError(protocolName)
 		}
-		return next(p, protocol)
+		return next(peer, protocolName)
 	}
 }
 
@@ -43,14 +46,17 @@ func (s *rpcServer) restrictBlockTokenMethods(methods hadooprpc.Methods) hadoopr
 		if name == visibleLengthMethod || s.cfg.Security == nil {
 			continue
 		}
+
 		serve := method.Serve
 		method.Serve = func(c *hadooprpc.Call) {
 			if !isTokenAuth(c.Caller.Auth) {
 				serve(c)
 				return
 			}
+
 			err := kerberosRequiredError(name)
-			s.dn.TokenChecker().RecordRejection(name, c.Caller.Addr, &token.RejectedError{Cause: token.CauseOtherMode, Err: err})
+			rejection := &token.RejectedError{Cause: token.CauseOtherMode, Err: err}
+			s.dn.TokenChecker().RecordRejection(name, c.Caller.Addr, rejection)
 			hdfsrpc.FailCall(c, err)
 		}
 		methods[name] = method

@@ -29,7 +29,11 @@ var charts = []console.Chart{
 			{Label: "Failed", Metric: "redoubt_datanode_op_failures_total", Rate: true},
 		},
 	},
-	{Title: "Capacity", Unit: "bytes", Lines: []console.Line{{Label: "DFS used", Metric: "redoubt_datanode_volume_used_bytes"}}},
+	{
+		Title: "Capacity",
+		Unit:  "bytes",
+		Lines: []console.Line{{Label: "DFS used", Metric: "redoubt_datanode_volume_used_bytes"}},
+	},
 	{Title: "Replicas", Lines: []console.Line{{Label: "Total", Metric: "redoubt_datanode_volume_replicas"}}},
 	console.MemoryChart,
 	console.CPUChart,

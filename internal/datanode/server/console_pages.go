@@ -13,11 +13,15 @@ import (
 
 // consoleViews returns the pages of the DataNode's web console.
 func (s *Server) consoleViews(cfg *Config) map[string]console.View {
-	all := map[string]console.View{"overview": s.buildOverviewPage, "activity": s.history.View, "log": s.tail.View}
-	if cfg.Inside.Settings != nil {
-		all["settings"] = cfg.Inside.SettingsView
+	views := map[string]console.View{
+		"overview": s.buildOverviewPage,
+		"activity": s.history.View,
+		"log":      s.tail.View,
 	}
-	return all
+	if cfg.Inside.Settings != nil {
+		views["settings"] = cfg.Inside.SettingsView
+	}
+	return views
 }
 
 // overviewPage is the data of the console's overview page.
@@ -43,7 +47,7 @@ type volumeView struct {
 
 func (s *Server) buildOverviewPage(*http.Request) (any, error) {
 	dn, now := s.dn, time.Now()
-	o := &overviewPage{
+	page := &overviewPage{
 		NowMs:     now.UnixMilli(),
 		StartedMs: now.Add(-dn.Uptime()).UnixMilli(),
 		Node:      dn.ID(),
@@ -54,18 +58,22 @@ func (s *Server) buildOverviewPage(*http.Request) (any, error) {
 		Degraded:  dn.DegradedReadCount(),
 		Parity:    dn.PendingParityTasks(),
 	}
+
 	var problems health.Problems
 	if err := s.checkRegistered(); err != nil {
-		problems.Add(health.DataNodeUnregistered, health.Critical, "this DataNode is not in service yet: "+err.Error(),
+		problems.Add(health.DataNodeUnregistered, health.Critical,
+			"this DataNode is not in service yet: "+err.Error(),
 			"Check that a NameNode is running. This DataNode's log says why it cannot register.")
 	}
-	for _, v := range dn.Volumes() {
-		shown := volumeView{VolumeState: v}
-		if v.Err != nil {
-			shown.Err = v.Err.Error()
+
+	for _, volume := range dn.Volumes() {
+		shown := volumeView{VolumeState: volume}
+		if volume.Err != nil {
+			shown.Err = volume.Err.Error()
 		}
-		o.Volumes = append(o.Volumes, shown)
+		page.Volumes = append(page.Volumes, shown)
 	}
-	o.Problems = console.ListProblems(append(problems, s.listVolumeProblems()...))
-	return o, nil
+
+	page.Problems = console.ListProblems(append(problems, s.listVolumeProblems()...))
+	return page, nil
 }

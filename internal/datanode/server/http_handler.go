@@ -25,17 +25,45 @@ func (s *Server) registerHTTPRoutes(cfg *Config) web.OriginCheck {
 		lines := s.listVolumeProblems().FormatForHealthCheck(cfg.Security != nil)
 		return strings.Join(lines, "\n"), s.checkRegistered()
 	}
-	mux := web.NewMux(web.Config{Health: checkHealth, Metrics: cfg.Registry, Beans: s.newJMXBeanSource(cfg), Profiles: cfg.Profiles})
-	console.Register(mux, console.Config{Server: "datanode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil})
+	mux := web.NewMux(web.Config{
+		Health:   checkHealth,
+		Metrics:  cfg.Registry,
+		Beans:    s.newJMXBeanSource(cfg),
+		Profiles: cfg.Profiles,
+	})
+	console.Register(mux, console.Config{
+		Server: "datanode",
+		Views:  s.consoleViews(cfg),
+		SignIn: cfg.Security != nil,
+	})
 	cfg.Inside.Register(mux, s.dn.CheckSuperuser)
-	hosts := append(web.HostNames(cfg.HTTP, cfg.Web.HTTPS, cfg.Transfer, cfg.RPC), cfg.DataNode.Address.Host)
-	s.webHDFS = newWebHDFSRoutes(cfg, client.Config{NameNodes: cfg.DataNode.NameNodes, Dial: s.newLocalDialer(cfg), Write: cfg.WebHDFS.Write,
-		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()}, s.dn.NameNodeClientAddresses)
-	files := webhdfs.New(webhdfs.Config{Options: cfg.WebHDFS, Clients: s.webHDFS.own, Route: s.webHDFS.clientPoolForRPCAddress,
-		Kerberos: cfg.Security != nil, Refusals: web.NewRefusalLog(s.log, cfg.Registry), Log: s.log})
+
+	clientCfg := client.Config{
+		NameNodes: cfg.DataNode.NameNodes,
+		Dial:      s.newLocalDialer(cfg),
+		Write:     cfg.WebHDFS.Write,
+		Keys:      cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS),
+		Security:  cfg.Security.ClientSecurity(),
+	}
+	s.webHDFS = newWebHDFSRoutes(cfg, clientCfg, s.dn.NameNodeClientAddresses)
+	files := webhdfs.New(webhdfs.Config{
+		Options:  cfg.WebHDFS,
+		Clients:  s.webHDFS.own,
+		Route:    s.webHDFS.clientPoolForRPCAddress,
+		Kerberos: cfg.Security != nil,
+		Refusals: web.NewRefusalLog(s.log, cfg.Registry),
+		Log:      s.log,
+	})
 	files.Register(mux)
 	s.pages = mux
-	return web.OriginCheck{Hosts: append(hosts, cfg.Hosts...), ClusterOrigins: cfg.Consoles, IsMutating: web.IsLogLevelChange, Log: s.log}
+
+	hosts := append(web.HostNames(cfg.HTTP, cfg.Web.HTTPS, cfg.Transfer, cfg.RPC), cfg.DataNode.Address.Host)
+	return web.OriginCheck{
+		Hosts:          append(hosts, cfg.Hosts...),
+		ClusterOrigins: cfg.Consoles,
+		IsMutating:     web.IsLogLevelChange,
+		Log:            s.log,
+	}
 }
 
 // HTTPRoutes returns the access level of every HTTP route. The server must have an HTTP port.
@@ -55,13 +83,15 @@ func (s *Server) newLocalDialer(cfg *Config) func(context.Context, string) (net.
 		dial = hadooprpc.DialTCP
 	}
 	own := net.JoinHostPort(cfg.DataNode.Address.IP, strconv.Itoa(int(cfg.DataNode.Address.XferPort)))
+
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		if addr != own {
 			return dial(ctx, addr)
 		}
 		near, far := net.Pipe()
 		if !s.dn.Serve(far) {
-			return nil, errors.Join(errors.New("this DataNode has reached its limit of concurrent transfers"), far.Close(), near.Close())
+			err := errors.New("this DataNode has reached its limit of concurrent transfers")
+			return nil, errors.Join(err, far.Close(), near.Close())
 		}
 		return near, nil
 	}
@@ -83,15 +113,18 @@ func (s *Server) listVolumeProblems() (problems health.Problems) {
 	volumes := s.dn.Volumes()
 	addr := net.JoinHostPort(cmp.Or(id.IP, id.Host), strconv.Itoa(int(id.XferPort)))
 	problems.AddChangedPaths(addr, s.dn.ListChangedPaths(volumes))
-	for _, v := range volumes {
-		if v.Blocked >= health.MinReportedStall {
-			problems.AddStalledVolume("volume " + v.Dir + " has stalled")
+
+	for _, volume := range volumes {
+		if volume.Blocked >= health.MinReportedStall {
+			problems.AddStalledVolume("volume " + volume.Dir + " has stalled")
 		}
-		if v.Err != nil {
-			problems.AddFailedVolume(health.Critical, v.Dir, fmt.Sprintf("volume %s has failed: %v", v.Dir, v.Err),
-				fmt.Sprintf("%s:%d", cmp.Or(id.IP, id.Host), id.IPCPort))
+		if volume.Err != nil {
+			summary := fmt.Sprintf("volume %s has failed: %v", volume.Dir, volume.Err)
+			ipcAddr := fmt.Sprintf("%s:%d", cmp.Or(id.IP, id.Host), id.IPCPort)
+			problems.AddFailedVolume(health.Critical, volume.Dir, summary, ipcAddr)
 		}
 	}
+
 	for _, array := range s.dn.RAIDArrayStatuses() {
 		problems.AddRAIDVolume(addr, &array)
 	}

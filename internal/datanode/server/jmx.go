@@ -18,23 +18,21 @@ const beanService = "Hadoop:service=DataNode,name="
 
 // jmxOperations maps JMX attribute prefixes to the Prometheus labels of the same operations.
 var jmxOperations = []string{
-	"ReadBlockOp",
-	"READ_BLOCK",
-	"WriteBlockOp",
-	"WRITE_BLOCK",
-	"BlockChecksumOp",
-	"BLOCK_CHECKSUM",
-	"CopyBlockOp",
-	"COPY_BLOCK",
-	"ReplaceBlockOp",
-	"REPLACE_BLOCK",
+	"ReadBlockOp", "READ_BLOCK",
+	"WriteBlockOp", "WRITE_BLOCK",
+	"BlockChecksumOp", "BLOCK_CHECKSUM",
+	"CopyBlockOp", "COPY_BLOCK",
+	"ReplaceBlockOp", "REPLACE_BLOCK",
 }
 
 // unsupportedAttrs lists JMX attributes that are always zero, such as those for block caching.
-const unsupportedAttrs = `BlocksCached BlocksUncached CacheReportsNumOps CacheReportsAvgTime BlocksGetLocalPathInfo LifelinesNumOps LifelinesAvgTime SumOfActorCommandQueueLength
-	RamDiskBlocksWrite RamDiskBlocksWriteFallback RamDiskBytesWrite RamDiskBlocksReadHits RamDiskBlocksEvicted RamDiskBlocksEvictedWithoutRead
-	RamDiskBlocksEvictionWindowMsNumOps RamDiskBlocksEvictionWindowMsAvgTime RamDiskBlocksLazyPersisted RamDiskBlocksDeletedBeforeLazyPersisted
-	RamDiskBytesLazyPersisted RamDiskBlocksLazyPersistWindowMsNumOps RamDiskBlocksLazyPersistWindowMsAvgTime`
+const unsupportedAttrs = `BlocksCached BlocksUncached CacheReportsNumOps CacheReportsAvgTime
+	BlocksGetLocalPathInfo LifelinesNumOps LifelinesAvgTime SumOfActorCommandQueueLength
+	RamDiskBlocksWrite RamDiskBlocksWriteFallback RamDiskBytesWrite RamDiskBlocksReadHits
+	RamDiskBlocksEvicted RamDiskBlocksEvictedWithoutRead
+	RamDiskBlocksEvictionWindowMsNumOps RamDiskBlocksEvictionWindowMsAvgTime
+	RamDiskBlocksLazyPersisted RamDiskBlocksDeletedBeforeLazyPersisted RamDiskBytesLazyPersisted
+	RamDiskBlocksLazyPersistWindowMsNumOps RamDiskBlocksLazyPersistWindowMsAvgTime`
 
 // portString returns the port of a as a string, or "0" if a is nil.
 func portString(a net.Addr) string {
@@ -50,26 +48,32 @@ func portString(a net.Addr) string {
 func (s *Server) newJMXBeanSource(cfg *Config) func() []web.Bean {
 	process := &web.JVMMetrics{Service: "DataNode", Started: time.Now()}
 	stored := sync.OnceValue(func() map[string]any { return inspectVolumesBeforeStartup(&cfg.DataNode) })
+
 	return func() []web.Bean {
-		m, host := web.GatherMetrics(cfg.Registry), s.dn.ID().Host
-		data := web.Bean{Name: beanService + "FSDatasetState", Type: "FSDatasetState", Attrs: s.fsDatasetJMXAttrs()}
-		named := web.Bean{
-			Name:  data.Name + "-" + s.dn.ID().UUID,
-			Type:  "org.apache.hadoop.hdfs.server.datanode.fsdataset.impl.FsDatasetImpl",
-			Attrs: data.Attrs,
+		values, host := web.GatherMetrics(cfg.Registry), s.dn.ID().Host
+		dataset := web.Bean{
+			Name:  beanService + "FSDatasetState",
+			Type:  "FSDatasetState",
+			Attrs: s.fsDatasetJMXAttrs(),
 		}
-		name := "DataNodeActivity-" + host + "-" + portString(s.transferAddr)
+		datasetByUUID := web.Bean{
+			Name:  dataset.Name + "-" + s.dn.ID().UUID,
+			Type:  "org.apache.hadoop.hdfs.server.datanode.fsdataset.impl.FsDatasetImpl",
+			Attrs: dataset.Attrs,
+		}
+
+		activity := "DataNodeActivity-" + host + "-" + portString(s.transferAddr)
 		return append([]web.Bean{
 			{
 				Name:  beanService + "DataNodeInfo",
 				Type:  "org.apache.hadoop.hdfs.server.datanode.DataNode",
 				Attrs: s.dataNodeInfoJMXAttrs(process.Started, stored),
 			},
-			data,
-			named,
-			{Name: beanService + name, Type: name, Attrs: s.activityJMXAttrs(m, host)},
+			dataset,
+			datasetByUUID,
+			{Name: beanService + activity, Type: activity, Attrs: s.activityJMXAttrs(values, host)},
 			s.rpc.rpcActivityJMXBean(host, portString(s.rpcAddr)),
-		}, process.Beans(m, host)...)
+		}, process.Beans(values, host)...)
 	}
 }
 
@@ -86,154 +90,140 @@ func inspectVolumesBeforeStartup(cfg *datanode.Config) map[string]any {
 }
 
 func (s *Server) dataNodeInfoJMXAttrs(started time.Time, inspectVolumes func() map[string]any) []web.Attr {
-	volumes, names := map[string]any{}, map[string]string{}
-	for _, v := range s.dn.Volumes() {
-		if v.Err == nil {
-			volumes[v.Dir] = map[string]any{"usedSpace": v.Used, "freeSpace": v.Free, "numBlocks": v.Replicas, "reservedSpace": v.Reserved,
-				"reservedSpaceForReplicas": 0, "storageType": v.Type.String()}
+	volumes, poolByNameNode := map[string]any{}, map[string]string{}
+	for _, volume := range s.dn.Volumes() {
+		if volume.Err == nil {
+			volumes[volume.Dir] = map[string]any{
+				"usedSpace":                volume.Used,
+				"freeSpace":                volume.Free,
+				"numBlocks":                volume.Replicas,
+				"reservedSpace":            volume.Reserved,
+				"reservedSpaceForReplicas": 0,
+				"storageType":              volume.Type.String(),
+			}
 		}
 	}
+
 	cluster := s.dn.Cluster()
 	if cluster.ClusterID == "" {
 		volumes = inspectVolumes()
 	}
 	for _, addr := range s.dn.NameNodes() {
 		host, _, _ := net.SplitHostPort(addr) // the NameNode address has already been validated
-		names[host] = cluster.PoolID
+		poolByNameNode[host] = cluster.PoolID
 	}
+
 	return web.BeanAttrs(
-		"Version",
-		protocol.SoftwareVersion,
-		"SoftwareVersion",
-		protocol.SoftwareVersion,
-		"RpcPort",
-		portString(s.rpcAddr),
-		"HttpPort",
-		portString(s.webAddr),
-		"DataPort",
-		portString(s.transferAddr),
-		"DatanodeHostname",
-		s.dn.ID().Host,
-		"ClusterId",
-		cluster.ClusterID,
-		"NamenodeAddresses",
-		web.JSONString(names),
-		"VolumeInfo",
-		web.JSONString(volumes),
-		"XceiverCount",
-		s.dn.OpenStreamCount(),
-		"ActiveTransferThreadCount",
-		s.dn.OpenStreamCount(),
-		"DatanodeNetworkCounts",
-		[]string{},
-		"SendPacketDownstreamAvgInfo",
-		nil,
-		"SlowDisks",
-		nil,
-		"DNStartedTimeInMillis",
-		started.UnixMilli(),
-		"SecurityEnabled",
-		s.rpc.srv.Auth != nil,
+		"Version", protocol.SoftwareVersion,
+		"SoftwareVersion", protocol.SoftwareVersion,
+		"RpcPort", portString(s.rpcAddr),
+		"HttpPort", portString(s.webAddr),
+		"DataPort", portString(s.transferAddr),
+		"DatanodeHostname", s.dn.ID().Host,
+		"ClusterId", cluster.ClusterID,
+		"NamenodeAddresses", web.JSONString(poolByNameNode),
+		"VolumeInfo", web.JSONString(volumes),
+		"XceiverCount", s.dn.OpenStreamCount(),
+		"ActiveTransferThreadCount", s.dn.OpenStreamCount(),
+		"DatanodeNetworkCounts", []string{},
+		"SendPacketDownstreamAvgInfo", nil,
+		"SlowDisks", nil,
+		"DNStartedTimeInMillis", started.UnixMilli(),
+		"SecurityEnabled", s.rpc.srv.Auth != nil,
 	)
 }
 
 func (s *Server) fsDatasetJMXAttrs() []web.Attr {
 	var capacity, used, free, lost int64
 	dirs, failed := []string{}, []string{}
-	for _, v := range s.dn.Volumes() {
-		if v.Err != nil {
-			failed, lost = append(failed, v.Dir), lost+v.Capacity
+	for _, volume := range s.dn.Volumes() {
+		if volume.Err != nil {
+			failed, lost = append(failed, volume.Dir), lost+volume.Capacity
 			continue
 		}
-		dirs = append(dirs, v.Dir)
-		capacity += v.Capacity
-		used += v.Used
-		free += v.Free
+		dirs = append(dirs, volume.Dir)
+		capacity += volume.Capacity
+		used += volume.Used
+		free += volume.Free
 	}
+
 	storage := "FSDataset{dirpath='[" + strings.Join(dirs, ", ") + "]'}"
-	return web.BeanAttrs("tag.Context", "FSDatasetState", "tag.StorageInfo", storage, "tag.Hostname", s.dn.ID().Host, "StorageInfo", storage,
-		"Capacity", capacity, "DfsUsed", used, "Remaining", free, "NumFailedVolumes", len(failed), "FailedStorageLocations", failed,
-		"EstimatedCapacityLostTotal", lost, "LastVolumeFailureDate", s.dn.Counters().VolumeFailedAt.Load(), "CacheCapacity", 0, "CacheUsed", 0,
-		"NumBlocksCached", 0, "NumBlocksFailedToCache", 0, "NumBlocksFailedToUncache", 0, "NumBlocksFailedToUnCache", 0)
+	return web.BeanAttrs(
+		"tag.Context", "FSDatasetState",
+		"tag.StorageInfo", storage,
+		"tag.Hostname", s.dn.ID().Host,
+		"StorageInfo", storage,
+		"Capacity", capacity,
+		"DfsUsed", used,
+		"Remaining", free,
+		"NumFailedVolumes", len(failed),
+		"FailedStorageLocations", failed,
+		"EstimatedCapacityLostTotal", lost,
+		"LastVolumeFailureDate", s.dn.Counters().VolumeFailedAt.Load(),
+		"CacheCapacity", 0,
+		"CacheUsed", 0,
+		"NumBlocksCached", 0,
+		"NumBlocksFailedToCache", 0,
+		"NumBlocksFailedToUncache", 0,
+		"NumBlocksFailedToUnCache", 0,
+	)
 }
 
 // activityJMXAttrs returns the attributes of the DataNodeActivity bean.
-func (s *Server) activityJMXAttrs(m web.MetricValues, host string) []web.Attr {
-	c := s.dn.Counters()
+func (s *Server) activityJMXAttrs(values web.MetricValues, host string) []web.Attr {
+	counters := s.dn.Counters()
 	const ops = "redoubt_datanode_op_seconds"
-	reads := m.SumSeriesInt(ops, "op", "READ_BLOCK")
-	remoteReads := c.ReadBytes.Load() - c.Clients.LocalReadBytes.Load()
+	reads := values.SumSeriesInt(ops, "op", "READ_BLOCK")
+	writes := values.SumSeriesInt(ops, "op", "WRITE_BLOCK")
+	remoteReadBytes := counters.ReadBytes.Load() - counters.Clients.LocalReadBytes.Load()
 	attrs := web.BeanAttrs(
-		"tag.Context",
-		"dfs",
-		"tag.SessionId",
-		nil,
-		"tag.Hostname",
-		host,
-		"BytesRead",
-		c.ReadBytes.Load(),
-		"BytesWritten",
-		c.WriteBytes.Load(),
-		"BlocksRead",
-		reads,
-		"BlocksWritten",
-		c.BlocksWritten.Load(),
-		"BlocksRemoved",
-		c.BlocksRemoved.Load(),
-		"BlocksReplicated",
-		c.BlocksCopied.Load(),
-		"BlocksVerified",
-		c.BlocksScrubbed.Load(),
-		"BlockVerificationFailures",
-		c.BlocksCorrupt.Load(),
-		"VolumeFailures",
-		c.VolumeFailures.Load(),
-		"DatanodeNetworkErrors",
-		c.Malformed.Load(),
-		"DataNodeActiveXceiversCount",
-		s.dn.OpenStreamCount(),
-		"NumProcessedCommands",
-		c.Commands.Load(),
-		"ReadsFromLocalClient",
-		c.Clients.LocalReads.Load(),
-		"ReadsFromRemoteClient",
-		max(0, reads-c.Clients.LocalReads.Load()),
-		"RemoteBytesRead",
-		remoteReads,
-		"WritesFromLocalClient",
-		c.Clients.LocalWrites.Load(),
-		"WritesFromRemoteClient",
-		c.Clients.Writes.Load()-c.Clients.LocalWrites.Load(),
-		"RemoteBytesWritten",
-		c.WriteBytes.Load()-c.Clients.LocalWriteBytes.Load(),
-		"TotalReadTime",
-		int64(m.MeanMillis(ops, "op", "READ_BLOCK")*float64(reads)),
-		"TotalWriteTime",
-		int64(m.MeanMillis(ops, "op", "WRITE_BLOCK")*float64(m.SumSeriesInt(ops, "op", "WRITE_BLOCK"))),
+		"tag.Context", "dfs",
+		"tag.SessionId", nil,
+		"tag.Hostname", host,
+		"BytesRead", counters.ReadBytes.Load(),
+		"BytesWritten", counters.WriteBytes.Load(),
+		"BlocksRead", reads,
+		"BlocksWritten", counters.BlocksWritten.Load(),
+		"BlocksRemoved", counters.BlocksRemoved.Load(),
+		"BlocksReplicated", counters.BlocksCopied.Load(),
+		"BlocksVerified", counters.BlocksScrubbed.Load(),
+		"BlockVerificationFailures", counters.BlocksCorrupt.Load(),
+		"VolumeFailures", counters.VolumeFailures.Load(),
+		"DatanodeNetworkErrors", counters.Malformed.Load(),
+		"DataNodeActiveXceiversCount", s.dn.OpenStreamCount(),
+		"NumProcessedCommands", counters.Commands.Load(),
+		"ReadsFromLocalClient", counters.Clients.LocalReads.Load(),
+		"ReadsFromRemoteClient", max(0, reads-counters.Clients.LocalReads.Load()),
+		"RemoteBytesRead", remoteReadBytes,
+		"WritesFromLocalClient", counters.Clients.LocalWrites.Load(),
+		"WritesFromRemoteClient", counters.Clients.Writes.Load()-counters.Clients.LocalWrites.Load(),
+		"RemoteBytesWritten", counters.WriteBytes.Load()-counters.Clients.LocalWriteBytes.Load(),
+		"TotalReadTime", int64(values.MeanMillis(ops, "op", "READ_BLOCK")*float64(reads)),
+		"TotalWriteTime", int64(values.MeanMillis(ops, "op", "WRITE_BLOCK")*float64(writes)),
 	)
+
 	for i := 0; i < len(jmxOperations); i += 2 {
-		attrs = append(
-			attrs,
-			web.BeanAttrs(
-				jmxOperations[i]+"NumOps",
-				m.SumSeriesInt(ops, "op", jmxOperations[i+1]),
-				jmxOperations[i]+"AvgTime",
-				m.MeanMillis(ops, "op", jmxOperations[i+1]),
-			)...)
+		prefix, label := jmxOperations[i], jmxOperations[i+1]
+		attrs = append(attrs, web.BeanAttrs(
+			prefix+"NumOps", values.SumSeriesInt(ops, "op", label),
+			prefix+"AvgTime", values.MeanMillis(ops, "op", label),
+		)...)
 	}
+
 	timing := func(name string, t *datanode.Timing, unit time.Duration) {
 		n, mean := t.Get()
 		attrs = append(attrs, web.BeanAttrs(name+"NumOps", n, name+"AvgTime", float64(mean)/float64(unit))...)
 	}
-	timing("Heartbeats", &c.Times.Heartbeats, time.Millisecond)
-	timing("HeartbeatsTotal", &c.Times.Heartbeats, time.Millisecond)
-	timing("BlockReports", &c.Times.FullReports, time.Millisecond)
-	timing("IncrementalBlockReports", &c.Times.Events, time.Millisecond)
-	timing("FlushNanos", &c.Times.Stores, 1)
-	timing("FsyncNanos", &c.Times.Syncs, 1)
-	timing("SendDataPacketTransferNanos", &c.Times.Sends, 1)
-	syncs, _ := c.Times.Syncs.Get()
-	packets, _ := c.Times.Stores.Get()
+	timing("Heartbeats", &counters.Times.Heartbeats, time.Millisecond)
+	timing("HeartbeatsTotal", &counters.Times.Heartbeats, time.Millisecond)
+	timing("BlockReports", &counters.Times.FullReports, time.Millisecond)
+	timing("IncrementalBlockReports", &counters.Times.Events, time.Millisecond)
+	timing("FlushNanos", &counters.Times.Stores, 1)
+	timing("FsyncNanos", &counters.Times.Syncs, 1)
+	timing("SendDataPacketTransferNanos", &counters.Times.Sends, 1)
+
+	syncs, _ := counters.Times.Syncs.Get()
+	packets, _ := counters.Times.Stores.Get()
 	attrs = append(attrs, web.BeanAttrs("FsyncCount", syncs, "PacketsReceived", packets)...)
 	attrs = append(attrs, ecReconstructionJMXAttrs(&s.dn.ParityCounters().Striped)...)
 	return append(attrs, web.ZeroBeanAttrs(unsupportedAttrs)...)
@@ -241,5 +231,6 @@ func (s *Server) activityJMXAttrs(m web.MetricValues, host string) []web.Attr {
 
 func (s *rpcServer) rpcActivityJMXBean(host, port string) web.Bean {
 	completed, mean := s.calls.Get()
-	return node.NewRPCActivityJMXBean("DataNode", host, port, s.srv, node.CallStats{Completed: completed, Failed: s.failed.Load(), MeanLatency: mean})
+	stats := node.CallStats{Completed: completed, Failed: s.failed.Load(), MeanLatency: mean}
+	return node.NewRPCActivityJMXBean("DataNode", host, port, s.srv, stats)
 }

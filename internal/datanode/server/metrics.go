@@ -26,8 +26,11 @@ func newMetrics(reg *prometheus.Registry) (*metrics, error) {
 	m := &metrics{
 		reg: reg,
 		ops: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Namespace: "redoubt", Subsystem: "datanode", Name: "op_seconds", Help: "Duration of data transfer operations.",
-			Buckets: prometheus.ExponentialBuckets(0.0001, 4, 10),
+			Namespace: "redoubt",
+			Subsystem: "datanode",
+			Name:      "op_seconds",
+			Help:      "Duration of data transfer operations.",
+			Buckets:   prometheus.ExponentialBuckets(0.0001, 4, 10),
 		}, []string{"op"}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "redoubt",
@@ -36,7 +39,10 @@ func newMetrics(reg *prometheus.Registry) (*metrics, error) {
 			Help:      "Data transfer operations that failed. Reads that the client aborted are excluded.",
 		}, []string{"op"}),
 		arrays: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: "redoubt", Subsystem: "datanode", Name: "array_events_total", Help: "Events in RAID-5 volumes, such as disk failures and rebuilds.",
+			Namespace: "redoubt",
+			Subsystem: "datanode",
+			Name:      "array_events_total",
+			Help:      "Events in RAID-5 volumes, such as disk failures and rebuilds.",
 		}, []string{"event"}),
 	}
 
@@ -70,8 +76,16 @@ var counterMetrics = []struct {
 	name, help string
 	value      func(*datanode.Counters) int64
 }{
-	{"read_bytes_total", "Block data sent to readers, in bytes.", func(c *datanode.Counters) int64 { return c.ReadBytes.Load() }},
-	{"written_bytes_total", "Block data received and stored, in bytes.", func(c *datanode.Counters) int64 { return c.WriteBytes.Load() }},
+	{
+		"read_bytes_total",
+		"Block data sent to readers, in bytes.",
+		func(c *datanode.Counters) int64 { return c.ReadBytes.Load() },
+	},
+	{
+		"written_bytes_total",
+		"Block data received and stored, in bytes.",
+		func(c *datanode.Counters) int64 { return c.WriteBytes.Load() },
+	},
 	{
 		"copied_bytes_total",
 		"Block data sent to other DataNodes for re-replication, in bytes.",
@@ -82,21 +96,71 @@ var counterMetrics = []struct {
 		"Block data sent, received or moved between volumes for the balancer and storage policies, in bytes.",
 		func(c *datanode.Counters) int64 { return c.MovedBytes.Load() },
 	},
-	{"malformed_operations_total", "Connections that sent a malformed operation.", func(c *datanode.Counters) int64 { return c.Malformed.Load() }},
-	{"bad_packets_total", "Received packets that failed checksum verification.", func(c *datanode.Counters) int64 { return c.BadPackets.Load() }},
-	{"mirror_failures_total", "Write pipelines whose downstream DataNode failed.", func(c *datanode.Counters) int64 { return c.MirrorFailures.Load() }},
-	{"blocks_written_total", "Replicas written.", func(c *datanode.Counters) int64 { return c.BlocksWritten.Load() }},
-	{"blocks_removed_total", "Replicas deleted at the NameNode's command.", func(c *datanode.Counters) int64 { return c.BlocksRemoved.Load() }},
-	{"blocks_corrupt_total", "Replicas found corrupt.", func(c *datanode.Counters) int64 { return c.BlocksCorrupt.Load() }},
-	{"volume_failures_total", "Volumes that failed.", func(c *datanode.Counters) int64 { return c.VolumeFailures.Load() }},
-	{"block_recoveries_total", "Block recoveries completed.", func(c *datanode.Counters) int64 { return c.Recoveries.Load() }},
-	{"block_recovery_failures_total", "Block recoveries that failed.", func(c *datanode.Counters) int64 { return c.RecoveryFailures.Load() }},
-	{"scrubbed_bytes_total", "Bytes read by the block scanner.", func(c *datanode.Counters) int64 { return c.ScrubbedBytes.Load() }},
-	{"short_circuit_opens_total", "Replicas whose files were passed to a local client.",
-		func(c *datanode.Counters) int64 { return c.ShortCircuitOpens.Load() }},
-	{"short_circuit_refusals_total", "Replicas whose files could not be passed to a local client.",
-		func(c *datanode.Counters) int64 { return c.ShortCircuitRefusals.Load() }},
-	{"commands_total", "Commands received from NameNodes.", func(c *datanode.Counters) int64 { return c.Commands.Load() }},
+	{
+		"malformed_operations_total",
+		"Connections that sent a malformed operation.",
+		func(c *datanode.Counters) int64 { return c.Malformed.Load() },
+	},
+	{
+		"bad_packets_total",
+		"Received packets that failed checksum verification.",
+		func(c *datanode.Counters) int64 { return c.BadPackets.Load() },
+	},
+	{
+		"mirror_failures_total",
+		"Write pipelines whose downstream DataNode failed.",
+		func(c *datanode.Counters) int64 { return c.MirrorFailures.Load() },
+	},
+	{
+		"blocks_written_total",
+		"Replicas written.",
+		func(c *datanode.Counters) int64 { return c.BlocksWritten.Load() },
+	},
+	{
+		"blocks_removed_total",
+		"Replicas deleted at the NameNode's command.",
+		func(c *datanode.Counters) int64 { return c.BlocksRemoved.Load() },
+	},
+	{
+		"blocks_corrupt_total",
+		"Replicas found corrupt.",
+		func(c *datanode.Counters) int64 { return c.BlocksCorrupt.Load() },
+	},
+	{
+		"volume_failures_total",
+		"Volumes that failed.",
+		func(c *datanode.Counters) int64 { return c.VolumeFailures.Load() },
+	},
+	{
+		"block_recoveries_total",
+		"Block recoveries completed.",
+		func(c *datanode.Counters) int64 { return c.Recoveries.Load() },
+	},
+	{
+		"block_recovery_failures_total",
+		"Block recoveries that failed.",
+		func(c *datanode.Counters) int64 { return c.RecoveryFailures.Load() },
+	},
+	{
+		"scrubbed_bytes_total",
+		"Bytes read by the block scanner.",
+		func(c *datanode.Counters) int64 { return c.ScrubbedBytes.Load() },
+	},
+	{
+		"short_circuit_opens_total",
+		"Replicas whose files were passed to a local client.",
+		func(c *datanode.Counters) int64 { return c.ShortCircuitOpens.Load() },
+	},
+	{
+		"short_circuit_refusals_total",
+		"Replicas whose files could not be passed to a local client.",
+		func(c *datanode.Counters) int64 { return c.ShortCircuitRefusals.Load() },
+	},
+	{
+		"commands_total",
+		"Commands received from NameNodes.",
+		func(c *datanode.Counters) int64 { return c.Commands.Load() },
+	},
 }
 
 // registerCollectors registers the metrics that are read from dn at scrape time.
@@ -112,26 +176,31 @@ func (m *metrics) registerCollectors(dn *datanode.DataNode) error {
 
 func newDataNodeMetricCollectors(dn *datanode.DataNode) []prometheus.Collector {
 	gauge := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: "redoubt", Subsystem: "datanode", Name: name, Help: help}, value)
+		opts := prometheus.GaugeOpts{Namespace: "redoubt", Subsystem: "datanode", Name: name, Help: help}
+		return prometheus.NewGaugeFunc(opts, value)
 	}
 	counter := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Namespace: "redoubt", Subsystem: "datanode", Name: name, Help: help}, value)
+		opts := prometheus.CounterOpts{Namespace: "redoubt", Subsystem: "datanode", Name: name, Help: help}
+		return prometheus.NewCounterFunc(opts, value)
 	}
+
 	list := []prometheus.Collector{
-		gauge("streams", "Open data transfer connections.", func() float64 { return float64(dn.OpenStreamCount()) }),
-		gauge(
-			"parity_work",
-			"Parity encodings, reconstructions and group scrubs that are queued or running.",
-			func() float64 { return float64(dn.PendingParityTasks()) },
-		),
-		gauge("degraded_streams", "Degraded reads in progress.", func() float64 { return float64(dn.DegradedReadCount()) }),
+		gauge("streams", "Open data transfer connections.",
+			func() float64 { return float64(dn.OpenStreamCount()) }),
+		gauge("parity_work", "Parity encodings, reconstructions and group scrubs that are queued or running.",
+			func() float64 { return float64(dn.PendingParityTasks()) }),
+		gauge("degraded_streams", "Degraded reads in progress.",
+			func() float64 { return float64(dn.DegradedReadCount()) }),
 		&volumeCollector{dn},
 	}
+
 	for _, c := range counterMetrics {
-		list = append(list, counter(c.name, c.help, func() float64 { return float64(c.value(dn.Counters())) }))
+		value := func() float64 { return float64(c.value(dn.Counters())) }
+		list = append(list, counter(c.name, c.help, value))
 	}
 	for _, c := range parityCounters {
-		list = append(list, counter(c.name, c.help, func() float64 { return c.value(dn.ParityCounters()) }))
+		value := func() float64 { return c.value(dn.ParityCounters()) }
+		list = append(list, counter(c.name, c.help, value))
 	}
 	return list
 }
@@ -140,17 +209,18 @@ func newDataNodeMetricCollectors(dn *datanode.DataNode) []prometheus.Collector {
 type volumeCollector struct{ dn *datanode.DataNode }
 
 var volumeDescs = map[string]*prometheus.Desc{
-	"capacity": prometheus.NewDesc("redoubt_datanode_volume_capacity_bytes", "Capacity of a volume.", []string{"dir"}, nil),
-	"used": prometheus.NewDesc(
-		"redoubt_datanode_volume_used_bytes",
-		"Space that replicas and their checksums use on a volume (DFS used).",
-		[]string{"dir"},
-		nil,
-	),
-	"free":        prometheus.NewDesc("redoubt_datanode_volume_free_bytes", "Space available for replicas on a volume (DFS remaining).", []string{"dir"}, nil),
-	"replicas":    prometheus.NewDesc("redoubt_datanode_volume_replicas", "Replicas on a volume.", []string{"dir"}, nil),
-	"quarantined": prometheus.NewDesc("redoubt_datanode_volume_quarantined_bytes", "Space that quarantined files use on a volume.", []string{"dir"}, nil),
-	"failed":      prometheus.NewDesc("redoubt_datanode_volume_failed", "1 if the volume has failed.", []string{"dir"}, nil),
+	"capacity": prometheus.NewDesc("redoubt_datanode_volume_capacity_bytes",
+		"Capacity of a volume.", []string{"dir"}, nil),
+	"used": prometheus.NewDesc("redoubt_datanode_volume_used_bytes",
+		"Space that replicas and their checksums use on a volume (DFS used).", []string{"dir"}, nil),
+	"free": prometheus.NewDesc("redoubt_datanode_volume_free_bytes",
+		"Space available for replicas on a volume (DFS remaining).", []string{"dir"}, nil),
+	"replicas": prometheus.NewDesc("redoubt_datanode_volume_replicas",
+		"Replicas on a volume.", []string{"dir"}, nil),
+	"quarantined": prometheus.NewDesc("redoubt_datanode_volume_quarantined_bytes",
+		"Space that quarantined files use on a volume.", []string{"dir"}, nil),
+	"failed": prometheus.NewDesc("redoubt_datanode_volume_failed",
+		"1 if the volume has failed.", []string{"dir"}, nil),
 }
 
 // Describe implements prometheus.Collector.
@@ -162,20 +232,20 @@ func (c *volumeCollector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *volumeCollector) Collect(ch chan<- prometheus.Metric) {
-	for _, v := range c.dn.Volumes() {
+	for _, volume := range c.dn.Volumes() {
 		gauge := func(name string, value float64) {
-			ch <- prometheus.MustNewConstMetric(volumeDescs[name], prometheus.GaugeValue, value, v.Dir)
+			ch <- prometheus.MustNewConstMetric(volumeDescs[name], prometheus.GaugeValue, value, volume.Dir)
 		}
 		failed := 0.0
-		if v.Err != nil {
+		if volume.Err != nil {
 			failed = 1
 		}
 		gauge("failed", failed)
-		gauge("capacity", float64(v.Capacity))
-		gauge("used", float64(v.Used))
-		gauge("free", float64(v.Free))
-		gauge("quarantined", float64(v.Quarantined))
-		gauge("replicas", float64(v.Replicas))
+		gauge("capacity", float64(volume.Capacity))
+		gauge("used", float64(volume.Used))
+		gauge("free", float64(volume.Free))
+		gauge("quarantined", float64(volume.Quarantined))
+		gauge("replicas", float64(volume.Replicas))
 	}
 }
 
@@ -187,19 +257,13 @@ type raidArrayCollector struct {
 
 func newRAIDArrayCollector(dn *datanode.DataNode) *raidArrayCollector {
 	return &raidArrayCollector{
-		dn,
-		prometheus.NewDesc(
-			"redoubt_datanode_array_members",
+		dn: dn,
+		members: prometheus.NewDesc("redoubt_datanode_array_members",
 			"Disks of a RAID-5 volume, by state: active, failed or rebuilding.",
-			[]string{"array", "state"},
-			nil,
-		),
-		prometheus.NewDesc(
-			"redoubt_datanode_array_rebuild_bytes",
+			[]string{"array", "state"}, nil),
+		rebuild: prometheus.NewDesc("redoubt_datanode_array_rebuild_bytes",
 			"Progress of the running rebuild of a RAID-5 volume, by part: done or total.",
-			[]string{"array", "part"},
-			nil,
-		),
+			[]string{"array", "part"}, nil),
 	}
 }
 
@@ -211,20 +275,26 @@ func (c *raidArrayCollector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *raidArrayCollector) Collect(ch chan<- prometheus.Metric) {
-	gauge := func(d *prometheus.Desc, array, label string, v float64) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, array, label)
+	gauge := func(desc *prometheus.Desc, arrayID, label string, value float64) {
+		ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, arrayID, label)
 	}
-	for _, s := range c.dn.RAIDArrayStatuses() {
-		n := map[string]int{array.Active.String(): 0, array.Failed.String(): 0, array.Rebuilding.String(): 0}
-		for _, m := range s.Members {
-			n[m.State]++
+
+	for _, status := range c.dn.RAIDArrayStatuses() {
+		countByState := map[string]int{
+			array.Active.String():     0,
+			array.Failed.String():     0,
+			array.Rebuilding.String(): 0,
 		}
-		for state, v := range n {
-			gauge(c.members, s.ID, state, float64(v))
+		for _, member := range status.Members {
+			countByState[member.State]++
 		}
-		if s.Rebuild.Dir != "" {
-			gauge(c.rebuild, s.ID, "done", float64(s.Rebuild.Bytes))
-			gauge(c.rebuild, s.ID, "total", float64(s.Rebuild.TotalBytes))
+		for state, count := range countByState {
+			gauge(c.members, status.ID, state, float64(count))
+		}
+
+		if status.Rebuild.Dir != "" {
+			gauge(c.rebuild, status.ID, "done", float64(status.Rebuild.Bytes))
+			gauge(c.rebuild, status.ID, "total", float64(status.Rebuild.TotalBytes))
 		}
 	}
 }
@@ -237,8 +307,9 @@ type authFailureCollector struct {
 
 func newAuthFailureCollector(dn *datanode.DataNode) *authFailureCollector {
 	return &authFailureCollector{
-		dn,
-		prometheus.NewDesc("redoubt_datanode_access_refused_total", "Block tokens and SASL handshakes that were refused.", []string{"cause"}, nil),
+		dn: dn,
+		desc: prometheus.NewDesc("redoubt_datanode_access_refused_total",
+			"Block tokens and SASL handshakes that were refused.", []string{"cause"}, nil),
 	}
 }
 

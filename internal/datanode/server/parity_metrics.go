@@ -13,7 +13,11 @@ var parityCounters = []struct {
 	name, help string
 	value      func(*reconstruct.Counters) float64
 }{
-	{"parity_encodings_total", "Parity blocks encoded.", func(c *reconstruct.Counters) float64 { return float64(c.Encodings.Load()) }},
+	{
+		"parity_encodings_total",
+		"Parity blocks encoded.",
+		func(c *reconstruct.Counters) float64 { return float64(c.Encodings.Load()) },
+	},
 	{
 		"parity_rebuilds_total",
 		"Blocks of parity groups and internal blocks of block groups that were reconstructed.",
@@ -49,8 +53,16 @@ var parityCounters = []struct {
 		"Reads and checksum requests served by reconstructing the block from its parity group.",
 		func(c *reconstruct.Counters) float64 { return float64(c.Degraded.Load()) },
 	},
-	{"degraded_read_bytes_total", "Bytes reconstructed for degraded reads.", func(c *reconstruct.Counters) float64 { return float64(c.DegradedBytes.Load()) }},
-	{"degraded_read_failures_total", "Degraded reads that failed.", func(c *reconstruct.Counters) float64 { return float64(c.DegradedFailures.Load()) }},
+	{
+		"degraded_read_bytes_total",
+		"Bytes reconstructed for degraded reads.",
+		func(c *reconstruct.Counters) float64 { return float64(c.DegradedBytes.Load()) },
+	},
+	{
+		"degraded_read_failures_total",
+		"Degraded reads that failed.",
+		func(c *reconstruct.Counters) float64 { return float64(c.DegradedFailures.Load()) },
+	},
 	{
 		"parity_source_lookups_total",
 		"Requests to the NameNode for the parity group of a block that this DataNode doesn't have.",
@@ -58,12 +70,14 @@ var parityCounters = []struct {
 	},
 	{
 		"parity_chain_links_total",
-		"Reconstruction chains that this DataNode took part in. In a chain, each DataNode combines its source blocks with a partial result and forwards it.",
+		"Reconstruction chains that this DataNode took part in. " +
+			"In a chain, each DataNode combines its source blocks with a partial result and forwards it.",
 		func(c *reconstruct.Counters) float64 { return float64(c.ChainLinks.Load()) },
 	},
 	{
 		"parity_chains_broken_total",
-		"Reconstruction chains that failed or could not be set up. The DataNode then read each source directly.",
+		"Reconstruction chains that failed or could not be set up. " +
+			"The DataNode then read each source directly.",
 		func(c *reconstruct.Counters) float64 { return float64(c.BrokenChains.Load()) },
 	},
 	{
@@ -73,12 +87,14 @@ var parityCounters = []struct {
 	},
 	{
 		"parity_sources_bad_total",
-		"Source replicas found corrupt: they don't match the NameNode's checksum or the rest of their block group.",
+		"Source replicas found corrupt: " +
+			"they don't match the NameNode's checksum or the rest of their block group.",
 		func(c *reconstruct.Counters) float64 { return float64(c.CorruptReplicas.Load()) },
 	},
 	{
 		"parity_disagreements_total",
-		"Parity groups and block groups that don't match their parity, and whose corrupt replica cannot be identified.",
+		"Parity groups and block groups that don't match their parity, " +
+			"and whose corrupt replica cannot be identified.",
 		func(c *reconstruct.Counters) float64 { return float64(c.InconsistentGroups.Load()) },
 	},
 	{
@@ -118,27 +134,16 @@ var parityCounters = []struct {
 func ecReconstructionJMXAttrs(c *reconstruct.StripedCounters) []web.Attr {
 	ms := func(nanos *atomic.Int64) int64 { return time.Duration(nanos.Load()).Milliseconds() }
 	return web.BeanAttrs(
-		"EcReconstructionTasks",
-		c.Tasks.Load(),
-		"EcFailedReconstructionTasks",
-		c.Failed.Load(),
-		"EcInvalidReconstructionTasks",
-		c.Invalid.Load(),
-		"EcReconstructionBytesRead",
-		c.ReadBytes.Load(),
-		"EcReconstructionRemoteBytesRead",
-		c.RemoteBytes.Load(),
-		"EcReconstructionBytesWritten",
-		c.WrittenBytes.Load(),
-		"EcDecodingTimeNanos",
-		c.Decoding.Load(),
-		"EcReconstructionReadTimeMillis",
-		ms(&c.Reading),
-		"EcReconstructionDecodingTimeMillis",
-		ms(&c.Decoding),
-		"EcReconstructionWriteTimeMillis",
-		ms(&c.Writing),
-		"EcReconstructionValidateTimeMillis",
-		ms(&c.Validating),
+		"EcReconstructionTasks", c.Tasks.Load(),
+		"EcFailedReconstructionTasks", c.Failed.Load(),
+		"EcInvalidReconstructionTasks", c.Invalid.Load(),
+		"EcReconstructionBytesRead", c.ReadBytes.Load(),
+		"EcReconstructionRemoteBytesRead", c.RemoteBytes.Load(),
+		"EcReconstructionBytesWritten", c.WrittenBytes.Load(),
+		"EcDecodingTimeNanos", c.Decoding.Load(),
+		"EcReconstructionReadTimeMillis", ms(&c.Reading),
+		"EcReconstructionDecodingTimeMillis", ms(&c.Decoding),
+		"EcReconstructionWriteTimeMillis", ms(&c.Writing),
+		"EcReconstructionValidateTimeMillis", ms(&c.Validating),
 	)
 }

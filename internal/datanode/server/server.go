@@ -82,14 +82,17 @@ func (c *Config) Validate() error {
 	_, number, _ := net.SplitHostPort(c.Transfer)
 	transfer, _ := strconv.ParseUint(number, 10, 16) // address errors are reported below
 	errs := []error{c.DataNode.Validate(), c.DataNode.Data.Validate(c.Security != nil, uint16(transfer))}
-	for _, a := range []struct{ name, addr string }{{"transfer", c.Transfer}, {"RPC", c.RPC}, {"HTTP", c.HTTP}} {
-		if a.addr == "" || a.addr == "-" && a.name == "HTTP" {
+
+	ports := []struct{ name, addr string }{{"transfer", c.Transfer}, {"RPC", c.RPC}, {"HTTP", c.HTTP}}
+	for _, port := range ports {
+		if port.addr == "" || port.addr == "-" && port.name == "HTTP" {
 			continue
 		}
-		if err := datanode.CheckAddress(a.addr); err != nil {
-			errs = append(errs, fmt.Errorf("datanode: %s address %q: %w", a.name, a.addr, err))
+		if err := datanode.CheckAddress(port.addr); err != nil {
+			errs = append(errs, fmt.Errorf("datanode: %s address %q: %w", port.name, port.addr, err))
 		}
 	}
+
 	if c.Buffered < 0 {
 		errs = append(errs, fmt.Errorf("datanode: %d buffered bytes", c.Buffered))
 	}
@@ -126,23 +129,31 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err := errors.Join(cfg.Validate(), cfg.Security.CheckKerberosLogin()); err != nil {
 		return nil, err
 	}
+
 	cfg = cfg.WithDefaults()
 	cfg.DataNode.ToNameNodes, cfg.DataNode.ToPeers = cfg.Security.Credentials()
-	s := &Server{end: node.NewTermination(), log: cfg.DataNode.Log, arrays: cfg.DataNode.Arrays, ports: node.Ports{Listen: cfg.Listen}}
-	transfer, rpc, web, err := s.openListeners(ctx, &cfg)
+	s := &Server{
+		end:    node.NewTermination(),
+		log:    cfg.DataNode.Log,
+		arrays: cfg.DataNode.Arrays,
+		ports:  node.Ports{Listen: cfg.Listen},
+	}
+	transfer, rpc, webPorts, err := s.openListeners(ctx, &cfg)
 	if err != nil {
 		return nil, err
 	}
-	if web != nil {
+	if webPorts != nil {
 		s.log = s.tail.Tee(s.log)
 		cfg.DataNode.Log = s.log
 	}
+
 	descriptors := netlimit.FDsAvailableForConns()
 	s.transfer = newTransferServer(transfer, &cfg, descriptors)
 	metrics, err := newMetrics(cfg.Registry)
 	if err == nil {
 		cfg.DataNode.Budget = membudget.NewWithReserve(cfg.Buffered)
-		cfg.DataNode.Observe, cfg.DataNode.OnArray = metrics.observeOp, metrics.observeRAIDArrayEvent
+		cfg.DataNode.Observe = metrics.observeOp
+		cfg.DataNode.OnArray = metrics.observeRAIDArrayEvent
 		s.dn, err = datanode.Start(context.WithoutCancel(ctx), cfg.DataNode)
 	}
 	if err != nil {
@@ -150,45 +161,47 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s.dn.SetEvictedConnCounter(&s.transfer.refuser)
+
 	var live *node.LiveSettings
 	if cfg.Live != nil {
 		live = cfg.Live(s)
 	}
 	s.reconfig = node.NewReconfigurer(live)
 	s.rpc = newRPCServer(rpc, s, &cfg, descriptors)
+
 	err = errors.Join(
 		metrics.registerCollectors(s.dn),
 		node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.srv.RefusedConns, s.rpc.srv.EvictedConns),
-		node.RegisterConnMetrics(
-			cfg.Registry,
-			"datanode",
-			s.transfer.refuser.RejectedCount,
-			s.dn.EvictedConnCount,
-		),
+		node.RegisterConnMetrics(cfg.Registry, "datanode",
+			s.transfer.refuser.RejectedCount, s.dn.EvictedConnCount),
 		node.RegisterAuthMetrics(cfg.Registry, s.rpc.srv),
 	)
-	if err == nil && web != nil {
+	if err == nil && webPorts != nil {
 		s.history = console.StartMetricHistory(cfg.Registry, charts)
-		guard := s.registerHTTPRoutes(&cfg)
-		s.web, err = web.Serve(
-			cfg.Security.WithHTTPAuthFilter(node.HTTPConfig{Guard: guard, MaxConns: netlimit.PortConnLimit(maxHTTPConns, descriptors, 5, 1),
-				Log: s.log, Registry: cfg.Registry, OnFailure: func(err error) { s.log.Error("HTTP port failed", "err", err) }}, s.pages, httpAuthConfig(&cfg)),
-		)
+		httpCfg := node.HTTPConfig{
+			Guard:     s.registerHTTPRoutes(&cfg),
+			MaxConns:  netlimit.PortConnLimit(maxHTTPConns, descriptors, 5, 1),
+			Log:       s.log,
+			Registry:  cfg.Registry,
+			OnFailure: func(err error) { s.log.Error("HTTP port failed", "err", err) },
+		}
+		s.web, err = webPorts.Serve(cfg.Security.WithHTTPAuthFilter(httpCfg, s.pages, httpAuthConfig(&cfg)))
 	}
 	if err != nil {
 		s.ports.Close()
 		s.history.Close()
 		return nil, errors.Join(err, s.dn.Close())
 	}
+
 	go s.run(ctx)
 	return s, nil
 }
 
 // WithDefaults returns a copy of c with all defaults filled in.
 func (c Config) WithDefaults() Config {
-	for _, a := range []*string{&c.Transfer, &c.RPC, &c.HTTP} {
-		if *a == "" {
-			*a = "127.0.0.1:0"
+	for _, addr := range []*string{&c.Transfer, &c.RPC, &c.HTTP} {
+		if *addr == "" {
+			*addr = "127.0.0.1:0"
 		}
 	}
 	c.Buffered = cmp.Or(c.Buffered, dfs.MaxBuffered)
@@ -205,11 +218,14 @@ func (c Config) WithDefaults() Config {
 }
 
 // openListeners opens the ports and stores their addresses in the DataNode's configuration.
-func (s *Server) openListeners(ctx context.Context, cfg *Config) (transfer, rpc net.Listener, web *node.WebPorts, err error) {
+func (s *Server) openListeners(
+	ctx context.Context, cfg *Config,
+) (transfer, rpc net.Listener, webPorts *node.WebPorts, err error) {
 	id := &cfg.DataNode.Address
 	if transfer, err = s.ports.Open(ctx, "DataNode's data transfer", cfg.Transfer); err != nil {
 		return nil, nil, nil, err
 	}
+
 	if local := cfg.DataNode.ShortCircuit; local.UsesSocket() {
 		path := shortcircuit.SocketPath(local.SocketPath, portNumber(transfer.Addr()))
 		if s.socket, err = shortcircuit.Listen(path); err != nil {
@@ -219,13 +235,15 @@ func (s *Server) openListeners(ctx context.Context, cfg *Config) (transfer, rpc 
 		s.ports.Add(s.socket)
 		s.log.Info("listening on the domain socket", "path", path)
 	}
+
 	if rpc, err = s.ports.Open(ctx, "DataNode's RPC", cfg.RPC); err != nil {
 		return nil, nil, nil, err
 	}
-	if web, err = s.ports.OpenWebPorts(ctx, "DataNode's ", cfg.HTTP, &cfg.Web, s.log); err != nil {
+	if webPorts, err = s.ports.OpenWebPorts(ctx, "DataNode's ", cfg.HTTP, &cfg.Web, s.log); err != nil {
 		return nil, nil, nil, err
 	}
-	s.webAddr, s.tlsAddr = web.Addrs()
+
+	s.webAddr, s.tlsAddr = webPorts.Addrs()
 	s.transferAddr, s.rpcAddr = transfer.Addr(), rpc.Addr()
 	id.XferPort = portNumber(s.transferAddr)
 	id.IPCPort = portNumber(s.rpcAddr)
@@ -234,7 +252,7 @@ func (s *Server) openListeners(ctx context.Context, cfg *Config) (transfer, rpc 
 	if a, ok := s.transferAddr.(*net.TCPAddr); ok && id.IP == "" && !a.IP.IsUnspecified() {
 		id.IP = a.IP.String()
 	}
-	return transfer, rpc, web, nil
+	return transfer, rpc, webPorts, nil
 }
 
 func portNumber(a net.Addr) uint16 {
@@ -244,15 +262,16 @@ func portNumber(a net.Addr) uint16 {
 	if a, ok := a.(*net.TCPAddr); ok {
 		return uint16(a.Port)
 	}
-	_, p, err := net.SplitHostPort(a.String())
+
+	_, port, err := net.SplitHostPort(a.String())
 	if err != nil {
 		return 0
 	}
-	n, err := net.LookupPort("tcp", p)
+	number, err := net.LookupPort("tcp", port)
 	if err != nil {
 		return 0
 	}
-	return uint16(n)
+	return uint16(number)
 }
 
 // run waits until the volumes are open, and then serves the ports until the DataNode stops. Earlier
@@ -270,11 +289,13 @@ func (s *Server) run(ctx context.Context) {
 		s.wg.Go(func() { s.rpc.serve(s.dn) })
 	case <-s.dn.Done():
 	}
+
 	<-s.dn.Done()
 	if errors.Is(s.dn.Err(), datanode.ErrShutdown) {
 		// Unlock the volumes first: scripts start the next process once getDatanodeInfo fails.
 		_ = s.dn.Close()
 	}
+
 	s.ports.Close()
 	_ = s.rpc.srv.Close() // the RPC listener is already closed, so errors don't matter
 	_ = s.web.Close()     // the HTTP listener is already closed, so errors don't matter
@@ -304,7 +325,8 @@ func (s *Server) SetMaxStreams(n int) { s.dn.SetMaxStreams(s.transfer.capStreams
 
 // HasSameRAIDArrays reports whether the DataNode was started with the given RAID arrays.
 func (s *Server) HasSameRAIDArrays(arrays []datanode.ArrayConfig) bool {
-	return slices.EqualFunc(s.arrays, arrays, func(a, b datanode.ArrayConfig) bool { return a.Name() == b.Name() })
+	sameName := func(a, b datanode.ArrayConfig) bool { return a.Name() == b.Name() }
+	return slices.EqualFunc(s.arrays, arrays, sameName)
 }
 
 // TransferAddr returns the address of the data transfer port.

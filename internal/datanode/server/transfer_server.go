@@ -27,35 +27,38 @@ func newTransferServer(l net.Listener, cfg *Config, fdLimit int) *transferServer
 	if cfg.DataNode.ShortCircuit.UsesSocket() {
 		percent = 56 // the domain socket may have a quarter as many connections again
 	}
-	p := &transferServer{
-		l:            l,
-		log:          cfg.DataNode.Log,
-		capByFDLimit: func(want int) int { return netlimit.PortConnLimit(want, fdLimit, percent, filesPerStream) },
+	s := &transferServer{
+		l:   l,
+		log: cfg.DataNode.Log,
+		capByFDLimit: func(want int) int {
+			return netlimit.PortConnLimit(want, fdLimit, percent, filesPerStream)
+		},
 	}
 
 	// The default adapts to the host silently. Only a value that the user has set gets a warning.
-	limit := p.capByFDLimit(cfg.DataNode.WithDefaults().Limits.Streams)
+	limit := s.capByFDLimit(cfg.DataNode.WithDefaults().Limits.Streams)
 	if configured := cfg.DataNode.Limits.Streams; configured != 0 {
-		limit = p.capStreamsByFileLimit(configured)
+		limit = s.capStreamsByFileLimit(configured)
 	}
 	cfg.DataNode.Limits.Streams = limit
 
 	// If this response can't be encoded, rejected clients get none.
-	if word, err := datatransfer.AppendResponse(nil, datanode.TooManyStreamsResponse()); err == nil {
-		p.refuser.Response = word
+	if response, err := datatransfer.AppendResponse(nil, datanode.TooManyStreamsResponse()); err == nil {
+		s.refuser.Response = response
 	}
-	p.refuser.OnReject = netlimit.LogRejections(p.log, "the data transfer port", limit)
-	return p
+	s.refuser.OnReject = netlimit.LogRejections(s.log, "the data transfer port", limit)
+	return s
 }
 
 // capStreamsByFileLimit returns want, or fewer if there are too few file descriptors for that many
 // data transfer connections. In that case it logs a warning.
 func (s *transferServer) capStreamsByFileLimit(want int) int {
-	most := s.capByFDLimit(want)
-	if most < want {
-		s.log.Warn("fewer transfer threads than configured: the file descriptor limit is too low (ulimit -n)", "configured", want, "streams", most)
+	limit := s.capByFDLimit(want)
+	if limit < want {
+		s.log.Warn("fewer transfer threads than configured: the file descriptor limit is too low (ulimit -n)",
+			"configured", want, "streams", limit)
 	}
-	return most
+	return limit
 }
 
 // serve accepts connections until l, the port or the domain socket, is closed.

@@ -52,21 +52,25 @@ func (r *webHDFSRoutes) clientPoolForRPCAddress(address string) (*webhdfs.Client
 	if slices.Contains(nameNodes, address) {
 		return r.own, nil
 	}
+
 	for router, clients := range r.routers {
 		if r.isSameServer(address, router) {
 			return clients, nil
 		}
 	}
+
 	// With Kerberos it is safe to send a request for an unknown address to our own NameNode: the
 	// request carries a token, which the NameNode rejects if another server issued it.
 	if r.kerberos {
 		return r.own, nil
 	}
+
 	isAlias := func(nameNode string) bool { return isAliasOfNameNode(address, nameNode) }
 	isSame := func(nameNode string) bool { return r.isSameServer(address, nameNode) }
 	if slices.ContainsFunc(nameNodes, isAlias) || slices.ContainsFunc(nameNodes, isSame) {
 		return r.own, nil
 	}
+
 	return nil, dfs.Errorf(dfs.IllegalArgument, "namenoderpcaddress=%s is not a NameNode of this "+
 		"DataNode. If it is a router, add it to redoubt.webhdfs.routers on the DataNodes.", address)
 }
@@ -94,6 +98,7 @@ func (r *webHDFSRoutes) isSameServer(a, b string) bool {
 	if strings.EqualFold(hostA, hostB) {
 		return true
 	}
+
 	ipsA, _ := r.resolve(hostA) // a host name that does not resolve matches no server
 	ipsB, _ := r.resolve(hostB)
 	return slices.ContainsFunc(ipsA, func(ip string) bool { return slices.Contains(ipsB, ip) })
