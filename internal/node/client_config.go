@@ -13,7 +13,10 @@ func (s *Security) ClientSecurity() client.SecurityConfig {
 		return client.SecurityConfig{}
 	}
 	return client.SecurityConfig{
-		RPC: s.RPC.Levels, Data: s.Data, NameNodes: s.NameNodes, DataNodes: s.DataNodes,
+		RPC:       s.RPC.Levels,
+		Data:      s.Data,
+		NameNodes: s.NameNodes,
+		DataNodes: s.DataNodes,
 	}
 }
 

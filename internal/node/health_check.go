@@ -18,20 +18,21 @@ const healthCheckTimeout = 5 * time.Second
 
 // CheckHealth queries /healthz of the local server at addr, writes the response to out, and returns
 // an error if it is unhealthy. It is meant for containers without an HTTP client.
-func CheckHealth(ctx context.Context, addr string, w *WebConfig, out io.Writer) error {
+func CheckHealth(ctx context.Context, addr string, cfg *WebConfig, out io.Writer) error {
 	scheme, transport := "http://", new(http.Transport) // bypass proxies for a local server
-	if w.Policy == HTTPSOnly || w.Policy == HTTPAndHTTPS && addr == "-" {
-		own, err := certs.Open(w.Certs, nil) // the server may require a client certificate
+	if cfg.Policy == HTTPSOnly || cfg.Policy == HTTPAndHTTPS && addr == "-" {
+		own, err := certs.Open(cfg.Certs, nil) // the server may require a client certificate
 		if err != nil {
 			return err
 		}
 		scheme = "https://"
-		addr = w.HTTPS
+		addr = cfg.HTTPS
 		transport.TLSClientConfig = own.ClientTLSConfig()
 		// Skip verifying the server's certificate, which rarely names localhost. That is safe
 		// because the request is local and carries no secret.
 		transport.TLSClientConfig.InsecureSkipVerify = true
 	}
+
 	host, port, err := net.SplitHostPort(addr)
 	switch {
 	case addr == "-" || err != nil:
@@ -42,12 +43,15 @@ func CheckHealth(ctx context.Context, addr string, w *WebConfig, out io.Writer) 
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = "localhost"
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, healthCheckTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+net.JoinHostPort(host, port)+"/healthz", nil)
+	url := scheme + net.JoinHostPort(host, port) + "/healthz"
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}
+
 	client := http.Client{Transport: transport}
 	defer client.CloseIdleConnections()
 	reply, err := client.Do(req)
@@ -55,6 +59,7 @@ func CheckHealth(ctx context.Context, addr string, w *WebConfig, out io.Writer) 
 		return errors.Unwrap(err) // unwrap the url.Error, which only repeats the address
 	}
 	defer reply.Body.Close()
+
 	text, err := io.ReadAll(io.LimitReader(reply.Body, 64<<10))
 	if err != nil {
 		return err

@@ -50,12 +50,16 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	secure := &netlimit.Listener{
 		Listener: w.Secure,
 		Slots:    httpListener.Slots,
-		Refuser:  &netlimit.Refuser{OnReject: netlimit.LogRejections(cfg.Log, "the HTTPS port", cfg.MaxConns)},
+		Refuser: &netlimit.Refuser{
+			OnReject: netlimit.LogRejections(cfg.Log, "the HTTPS port", cfg.MaxConns),
+		},
 	}
 	refused := func() int64 { return httpListener.Refuser.RejectedCount() + secure.Refuser.RejectedCount() }
-	if err := RegisterConnMetrics(cfg.Registry, "http", refused, httpListener.Slots.EvictedCount); err != nil {
+	err := RegisterConnMetrics(cfg.Registry, "http", refused, httpListener.Slots.EvictedCount)
+	if err != nil {
 		return nil, err
 	}
+
 	cfg.Guard.CrossOrigin = w.crossOrigin
 	if w.crossOrigin.AllowsOrigin("https://any-site.invalid") {
 		cfg.Log.Warn("any web page that a user opens can use this HTTP port as that user: " +
@@ -64,6 +68,7 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	if !cfg.requiresAuth && !cfg.CallsAdmit {
 		cfg.Handler = web.AdmitCallers(cfg.Handler, "")
 	}
+
 	admission := web.NewAdmission(httpListener.Refuser)
 	h := &HTTPServer{
 		refuser:   httpListener.Refuser,
@@ -84,17 +89,21 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	h.srv.BaseContext = func(net.Listener) context.Context {
 		return web.WithStaticUser(context.Background(), w.staticUser)
 	}
+
 	if cfg.requiresAuth {
 		httpAddr, _ := w.Addrs()
 		if a, ok := httpAddr.(*net.TCPAddr); ok && !a.IP.IsLoopback() {
-			cfg.Log.Warn("cookies and tokens cross the network unencrypted on the HTTP port: set dfs.http.policy to HTTPS_ONLY", "http", a)
+			cfg.Log.Warn("cookies and tokens cross the network unencrypted on the HTTP port: "+
+				"set dfs.http.policy to HTTPS_ONLY", "http", a)
 		}
 	}
+
 	if w.Secure != nil {
 		if err := registerCertMetrics(cfg.Registry, w.certs); err != nil {
 			return nil, err
 		}
-		h.srv.ErrorLog = slog.NewLogLogger(handshakeLogFilter{cfg.Log.Handler(), web.NewRefusalLog(cfg.Log, cfg.Registry)}, slog.LevelWarn)
+		filter := handshakeLogFilter{cfg.Log.Handler(), web.NewRefusalLog(cfg.Log, cfg.Registry)}
+		h.srv.ErrorLog = slog.NewLogLogger(filter, slog.LevelWarn)
 		h.serve("HTTPS", tls.NewListener(secure, w.tls))
 	}
 	if w.Plain != nil {
@@ -103,7 +112,8 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	return h, nil
 }
 
-// ServeListener also serves plain HTTP on l, which has its own connection limit. If h is nil, it closes l.
+// ServeListener also serves plain HTTP on l, which has its own connection limit. If h is nil, it
+// closes l.
 func (h *HTTPServer) ServeListener(name string, l *netlimit.Listener) {
 	if h == nil {
 		_ = l.Close() // it has no connections
@@ -154,6 +164,7 @@ func (h *HTTPServer) DrainRequests(abort <-chan struct{}) {
 	if h == nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout+cleanupTimeout)
 	defer cancel()
 	go func() {
@@ -181,20 +192,26 @@ func (h *HTTPServer) Close() error {
 
 // ServePlaceholderText responds to every request with the same text until ctx is done.
 func (w *WebPorts) ServePlaceholderText(ctx context.Context, text string) error {
+	serveText := func(out http.ResponseWriter, _ *http.Request) { fmt.Fprintln(out, text) }
 	failed := make(chan error, 2)
 	h := &HTTPServer{
 		refuser:   new(netlimit.Refuser),
 		onFailure: func(err error) { failed <- err },
-		srv: &http.Server{ReadHeaderTimeout: time.Minute, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn),
-			Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, text) })},
+		srv: &http.Server{
+			ReadHeaderTimeout: time.Minute,
+			ErrorLog:          slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn),
+			Handler:           http.HandlerFunc(serveText),
+		},
 	}
 	defer h.Close()
+
 	if w.Secure != nil {
 		h.serve("HTTPS", tls.NewListener(w.Secure, w.tls))
 	}
 	if w.Plain != nil {
 		h.serve("HTTP", w.Plain)
 	}
+
 	select {
 	case <-ctx.Done():
 		return nil
@@ -206,14 +223,16 @@ func (w *WebPorts) ServePlaceholderText(ctx context.Context, text string) error 
 // RegisterConnMetrics registers counters for the connections that a port refused or dropped.
 func RegisterConnMetrics(reg prometheus.Registerer, port string, refused, dropped func() int64) error {
 	return errors.Join(
-		registerPortCounter(reg, port, "connections_refused_total", "Connections that were refused because the port was at its connection limit.", refused),
-		registerPortCounter(reg, port, "connections_dropped_total", "Slow or idle connections that were closed to admit new ones.", dropped),
+		registerPortCounter(reg, port, "connections_refused_total",
+			"Connections that were refused because the port was at its connection limit.", refused),
+		registerPortCounter(reg, port, "connections_dropped_total",
+			"Slow or idle connections that were closed to admit new ones.", dropped),
 	)
 }
 
 func registerPortCounter(reg prometheus.Registerer, port, name, help string, total func() int64) error {
-	err := reg.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{Namespace: "redoubt", Subsystem: port, Name: name, Help: help},
-		func() float64 { return float64(total()) }))
+	opts := prometheus.CounterOpts{Namespace: "redoubt", Subsystem: port, Name: name, Help: help}
+	err := reg.Register(prometheus.NewCounterFunc(opts, func() float64 { return float64(total()) }))
 	if err != nil {
 		return fmt.Errorf("metrics of the %s port: %w", port, err)
 	}

@@ -46,29 +46,34 @@ type WebPorts struct {
 // OpenWebPorts opens the HTTP and HTTPS ports that dfs.http.policy requires, or returns nil if
 // there are none. httpAddr is the HTTP address, or "-" for none. namePrefix prefixes port names in
 // errors. On any error, it closes every port opened so far.
-func (p *Ports) OpenWebPorts(ctx context.Context, namePrefix, httpAddr string, cfg *WebConfig, log *slog.Logger) (w *WebPorts, err error) {
-	w = &WebPorts{staticUser: cfg.StaticUser, crossOrigin: cfg.CrossOrigin}
+func (p *Ports) OpenWebPorts(
+	ctx context.Context, namePrefix, httpAddr string, cfg *WebConfig, log *slog.Logger,
+) (ports *WebPorts, err error) {
+	ports = &WebPorts{staticUser: cfg.StaticUser, crossOrigin: cfg.CrossOrigin}
 	if cfg.Policy != HTTPOnly && cfg.HTTPS != "-" {
-		if w.certs, err = certs.Open(cfg.Certs, log); err == nil {
-			w.tls, err = w.certs.ServerTLSConfig()
+		ports.certs, err = certs.Open(cfg.Certs, log)
+		if err == nil {
+			ports.tls, err = ports.certs.ServerTLSConfig()
 		}
 		if err != nil {
 			p.Close()
 			return nil, err
 		}
-		if w.Secure, err = p.Open(ctx, namePrefix+"HTTPS", cfg.HTTPS); err != nil {
+		if ports.Secure, err = p.Open(ctx, namePrefix+"HTTPS", cfg.HTTPS); err != nil {
 			return nil, err
 		}
 	}
+
 	if cfg.Policy != HTTPSOnly && httpAddr != "-" {
-		if w.Plain, err = p.Open(ctx, namePrefix+"HTTP", httpAddr); err != nil {
+		if ports.Plain, err = p.Open(ctx, namePrefix+"HTTP", httpAddr); err != nil {
 			return nil, err
 		}
 	}
-	if w.Plain == nil && w.Secure == nil {
+
+	if ports.Plain == nil && ports.Secure == nil {
 		return nil, nil
 	}
-	return w, nil
+	return ports, nil
 }
 
 // Addrs returns the listeners' addresses, with nil for a disabled port. w may be nil.
@@ -84,17 +89,17 @@ func (w *WebPorts) Addrs() (httpAddr, httpsAddr net.Addr) {
 
 // registerCertMetrics registers the expiry and reload metrics of the server's certificate.
 func registerCertMetrics(reg prometheus.Registerer, source *certs.Source) error {
-	expires := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: "redoubt", Subsystem: "http", Name: "certificate_expiry_timestamp_seconds",
-		Help: "Expiry time of the HTTPS certificate, in seconds since the Unix epoch."}, func() float64 { return float64(source.CertificateExpiry().Unix()) })
+	expires := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "redoubt",
+		Subsystem: "http",
+		Name:      "certificate_expiry_timestamp_seconds",
+		Help:      "Expiry time of the HTTPS certificate, in seconds since the Unix epoch.",
+	}, func() float64 { return float64(source.CertificateExpiry().Unix()) })
+
 	return errors.Join(
 		reg.Register(expires),
-		registerPortCounter(
-			reg,
-			"http",
-			"certificate_reload_failures_total",
-			"Certificate reloads that found no usable certificate.",
-			source.ReloadFailureCount,
-		),
+		registerPortCounter(reg, "http", "certificate_reload_failures_total",
+			"Certificate reloads that found no usable certificate.", source.ReloadFailureCount),
 	)
 }
 
@@ -111,7 +116,9 @@ func (h handshakeLogFilter) Handle(ctx context.Context, r slog.Record) error {
 	if !failed {
 		return h.Handler.Handle(ctx, r)
 	}
-	if from, reason, _ := strings.Cut(rest, ": "); reason != "EOF" { // a handshake that ends in EOF is a port probe, not a failure
+
+	// A handshake that ends in EOF is a port probe, not a failure.
+	if from, reason, _ := strings.Cut(rest, ": "); reason != "EOF" {
 		h.refusals.Record("tls", reason, "from", from)
 	}
 	return nil

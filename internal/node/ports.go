@@ -28,8 +28,11 @@ func (p *Ports) Open(ctx context.Context, name, addr string) (net.Listener, erro
 	listen := p.Listen
 	if listen == nil {
 		var lc net.ListenConfig
-		listen = func(ctx context.Context, addr string) (net.Listener, error) { return lc.Listen(ctx, "tcp", addr) }
+		listen = func(ctx context.Context, addr string) (net.Listener, error) {
+			return lc.Listen(ctx, "tcp", addr)
+		}
 	}
+
 	l, err := listen(ctx, addr)
 	if err != nil {
 		p.Close()
@@ -65,7 +68,10 @@ const winAddrInUse = syscall.Errno(10048)
 
 // IsAddrInUse reports whether err is a PortError for an address in use, and returns it.
 func IsAddrInUse(err error) (portErr *PortError, inUse bool) {
-	return portErr, errors.As(err, &portErr) && (errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, winAddrInUse))
+	if !errors.As(err, &portErr) {
+		return nil, false
+	}
+	return portErr, errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, winAddrInUse)
 }
 
 // FreeAddr returns the address of a port from [ListenOnReservedPort], without listening on it.
@@ -98,9 +104,11 @@ type portReserver struct {
 func (r *portReserver) listen() (l net.Listener, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	for range reservedPortCount {
 		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(firstReservedPort+r.next))
 		r.next = (r.next + 1) % reservedPortCount
+
 		var claim net.PacketConn
 		if claim, err = net.ListenPacket("udp", addr); err != nil {
 			continue
@@ -109,7 +117,9 @@ func (r *portReserver) listen() (l net.Listener, err error) {
 			_ = claim.Close() // nothing was sent
 			continue
 		}
-		if r.claims = append(r.claims, claim); len(r.claims) > 128 {
+
+		r.claims = append(r.claims, claim)
+		if len(r.claims) > 128 {
 			_ = r.claims[0].Close() // nothing was sent
 			r.claims = r.claims[1:]
 		}

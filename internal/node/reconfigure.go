@@ -66,6 +66,7 @@ func (r *Reconfigurer) listProperties(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc
 func (r *Reconfigurer) startReconfiguration(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	switch {
 	case r.closed:
 		return nil, errors.New("The server is stopped.")
@@ -74,6 +75,7 @@ func (r *Reconfigurer) startReconfiguration(*hadooprpc.Call, *hdfspb.Empty) (had
 	case !r.started.IsZero() && r.ended.IsZero():
 		return nil, errors.New("Another reconfiguration task is running.")
 	}
+
 	r.started = time.Now()
 	r.ended = time.Time{}
 	r.changes = nil
@@ -89,10 +91,12 @@ func (r *Reconfigurer) startReconfiguration(*hadooprpc.Call, *hdfspb.Empty) (had
 func (r *Reconfigurer) getReconfigurationStatus(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	resp := &hdfspb.GetReconfigurationStatusResponse{StartTime: new(int64)}
 	if r.started.IsZero() {
 		return resp, nil
 	}
+
 	*resp.StartTime = r.started.UnixMilli()
 	if !r.ended.IsZero() {
 		resp.EndTime = new(r.ended.UnixMilli())

@@ -43,7 +43,9 @@ func (s *Security) CheckKerberosLogin() error {
 
 // RPCAuthConfig returns the authentication settings for an RPC server that verifies tokens with the
 // given function. It returns nil without Kerberos.
-func (s *Security) RPCAuthConfig(lookupToken func(identifier []byte) (hadooprpc.TokenOwner, error)) *hadooprpc.Auth {
+func (s *Security) RPCAuthConfig(
+	lookupToken func(identifier []byte) (hadooprpc.TokenOwner, error),
+) *hadooprpc.Auth {
 	if s == nil {
 		return nil
 	}
@@ -54,14 +56,16 @@ func (s *Security) RPCAuthConfig(lookupToken func(identifier []byte) (hadooprpc.
 
 // NewAuthorizer returns a function that authorizes RPC connections by the service ACLs. It also
 // closes the DataNode protocols to other peers, so that they cannot take the reserved connections.
-func (s *Security) NewAuthorizer(serviceACL *authorize.Authorizer, groups authorize.Groups) func(p *hadooprpc.Peer, protocol string) error {
-	return func(p *hadooprpc.Peer, protocol string) error {
+func (s *Security) NewAuthorizer(
+	serviceACL *authorize.Authorizer, groups authorize.Groups,
+) func(peer *hadooprpc.Peer, protocol string) error {
+	return func(peer *hadooprpc.Peer, protocol string) error {
 		if authorize.IsDataNodeProtocol(protocol) {
-			if err := s.CheckDataNode(p, protocol); err != nil {
+			if err := s.CheckDataNode(peer, protocol); err != nil {
 				return err
 			}
 		}
-		return serviceACL.Authorize(p, protocol, groups)
+		return serviceACL.Authorize(peer, protocol, groups)
 	}
 }
 
@@ -74,19 +78,25 @@ func (s *Security) CheckDataNode(p *hadooprpc.Peer, protocol string) error {
 }
 
 // maxHeaderBytes bounds a request's URL and headers before they are parsed, and thus every
-// parameter. It fits the largest Kerberos ticket plus the longest path, and is twice Hadoop's limit.
+// parameter. It fits the largest Kerberos ticket plus the longest path, and is twice Hadoop's
+// limit.
 const maxHeaderBytes = 128 << 10
 
 // WithHTTPAuthFilter makes the port serve pages, behind an authentication filter if Kerberos is
 // enabled. The signin.Config supplies the filter's server-specific settings.
-func (s *Security) WithHTTPAuthFilter(port HTTPConfig, pages web.Router, authConfig signin.Config) HTTPConfig {
+func (s *Security) WithHTTPAuthFilter(
+	port HTTPConfig, pages web.Router, authConfig signin.Config,
+) HTTPConfig {
 	port.Handler = pages
 	if s != nil {
 		if s.HTTP.AcceptErr != nil {
-			port.Log.Warn("Kerberos authentication is unavailable on the HTTP port", "reason", s.HTTP.AcceptErr)
+			port.Log.Warn("Kerberos authentication is unavailable on the HTTP port",
+				"reason", s.HTTP.AcceptErr)
 		}
-		authConfig.Options, authConfig.Refusals = s.HTTP, web.NewRefusalLog(port.Log, port.Registry)
-		port.Handler, port.requiresAuth = signin.New(authConfig).Wrap(pages.Route), true
+		authConfig.Options = s.HTTP
+		authConfig.Refusals = web.NewRefusalLog(port.Log, port.Registry)
+		port.Handler = signin.New(authConfig).Wrap(pages.Route)
+		port.requiresAuth = true
 	}
 	return port
 }
@@ -96,15 +106,9 @@ func (s *Security) Credentials() (toNameNodes, toDataNodes *hadooprpc.Credential
 	if s == nil {
 		return nil, nil
 	}
-	return &hadooprpc.Credentials{
-			Login:  s.Login,
-			Server: s.NameNodes,
-			Levels: s.RPC.Levels,
-		}, &hadooprpc.Credentials{
-			Login:  s.Login,
-			Server: s.DataNodes,
-			Levels: s.RPC.Levels,
-		}
+	toNameNodes = &hadooprpc.Credentials{Login: s.Login, Server: s.NameNodes, Levels: s.RPC.Levels}
+	toDataNodes = &hadooprpc.Credentials{Login: s.Login, Server: s.DataNodes, Levels: s.RPC.Levels}
+	return toNameNodes, toDataNodes
 }
 
 // RegisterAuthMetrics registers an RPC server's authentication counters, if it authenticates.
@@ -113,26 +117,15 @@ func RegisterAuthMetrics(reg prometheus.Registerer, s *hadooprpc.Server) error {
 		return nil
 	}
 	return errors.Join(
-		registerPortCounter(
-			reg,
-			"rpc",
-			"authentication_successes_total",
+		registerPortCounter(reg, "rpc", "authentication_successes_total",
 			"Connections whose clients authenticated successfully.",
-			func() int64 { return s.Traffic().AuthSuccesses },
-		),
-		registerPortCounter(
-			reg,
-			"rpc",
-			"authentication_failures_total",
-			"Connections that were closed because of an invalid ticket, token or signature. The log has the causes.",
-			func() int64 { return s.Traffic().AuthFailures },
-		),
-		registerPortCounter(
-			reg,
-			"rpc",
-			"unprotected_connections_total",
+			func() int64 { return s.Traffic().AuthSuccesses }),
+		registerPortCounter(reg, "rpc", "authentication_failures_total",
+			"Connections that were closed because of an invalid ticket, token or signature. "+
+				"The log has the causes.",
+			func() int64 { return s.Traffic().AuthFailures }),
+		registerPortCounter(reg, "rpc", "unprotected_connections_total",
 			"Connections with unprotected requests, although integrity or privacy was negotiated.",
-			func() int64 { return s.Traffic().Unwrapped },
-		),
+			func() int64 { return s.Traffic().Unwrapped }),
 	)
 }

@@ -24,7 +24,11 @@ func parseACL(text string) acl {
 }
 
 func newACL(users, groups string) acl {
-	return acl{all: strings.TrimSpace(users) == "*" || strings.TrimSpace(groups) == "*", users: splitCommaList(users), groups: splitCommaList(groups)}
+	return acl{
+		all:    strings.TrimSpace(users) == "*" || strings.TrimSpace(groups) == "*",
+		users:  splitCommaList(users),
+		groups: splitCommaList(groups),
+	}
 }
 
 // splitCommaList splits text at commas and drops empty items.
@@ -50,11 +54,12 @@ func (a *acl) containsUser(user string, groups Groups) (bool, error) {
 	if len(a.groups) == 0 {
 		return false, nil
 	}
-	of, err := groups(user)
+
+	userGroups, err := groups(user)
 	if err != nil {
 		return false, fmt.Errorf("the groups of %s can't be looked up: %w", user, err)
 	}
-	return slices.ContainsFunc(of, func(g string) bool { return slices.Contains(a.groups, g) }), nil
+	return slices.ContainsFunc(userGroups, func(g string) bool { return slices.Contains(a.groups, g) }), nil
 }
 
 // hostList lists addresses, networks (10.0.0.0/8) and host names, or "*". The zero value is empty.
@@ -65,32 +70,34 @@ type hostList struct {
 }
 
 // parseHostList parses a list of hosts. Host names are resolved only here, once per refresh.
-func parseHostList(text string, resolve func(host string) ([]netip.Addr, error)) (m hostList, err error) {
+func parseHostList(text string, resolve func(host string) ([]netip.Addr, error)) (list hostList, err error) {
 	if strings.TrimSpace(text) == "*" {
 		return hostList{all: true}, nil
 	}
+
 	for _, item := range splitCommaList(text) {
 		if strings.Contains(item, "/") {
-			p, err := netip.ParsePrefix(item)
+			prefix, err := netip.ParsePrefix(item)
 			if err != nil {
-				return m, fmt.Errorf("%q is not ADDRESS/BITS", item)
+				return list, fmt.Errorf("%q is not ADDRESS/BITS", item)
 			}
-			m.nets = append(m.nets, p.Masked())
+			list.nets = append(list.nets, prefix.Masked())
 			continue
 		}
+
 		addrs := []netip.Addr{}
-		if a, err := netip.ParseAddr(item); err == nil {
-			addrs = append(addrs, a)
+		if addr, err := netip.ParseAddr(item); err == nil {
+			addrs = append(addrs, addr)
 		} else if addrs, err = resolve(item); err != nil {
-			m.unresolved = append(m.unresolved, item)
+			list.unresolved = append(list.unresolved, item)
 			continue
 		}
-		for _, a := range addrs {
-			a = a.Unmap().WithZone("")
-			m.nets = append(m.nets, netip.PrefixFrom(a, a.BitLen()))
+		for _, addr := range addrs {
+			addr = addr.Unmap().WithZone("")
+			list.nets = append(list.nets, netip.PrefixFrom(addr, addr.BitLen()))
 		}
 	}
-	return m, nil
+	return list, nil
 }
 
 func (l *hostList) contains(addr netip.Addr) bool {
@@ -103,11 +110,12 @@ func resolveHost(host string) ([]netip.Addr, error) {
 	if err != nil {
 		return nil, err
 	}
-	var out []netip.Addr
+
+	var addrs []netip.Addr
 	for _, ip := range ips {
-		if a, ok := netip.AddrFromSlice(ip); ok {
-			out = append(out, a.Unmap())
+		if addr, ok := netip.AddrFromSlice(ip); ok {
+			addrs = append(addrs, addr.Unmap())
 		}
 	}
-	return out, nil
+	return addrs, nil
 }

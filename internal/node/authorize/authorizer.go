@@ -26,41 +26,41 @@ var ErrServiceAuthDisabled = dfs.Errorf(dfs.Authorization, "Service Level Author
 
 // NewDefault returns an Authorizer that allows all connections and no impersonation.
 func NewDefault() *Authorizer {
-	g := &Authorizer{log: slog.New(slog.DiscardHandler)}
-	g.proxies.Store(&map[string]*proxyRule{})
-	return g
+	a := &Authorizer{log: slog.New(slog.DiscardHandler)}
+	a.proxies.Store(&map[string]*proxyRule{})
+	return a
 }
 
 // New returns an Authorizer with the proxy users and service ACLs in conf.
 func New(conf *site.Conf, log *slog.Logger) (*Authorizer, error) {
-	g := &Authorizer{conf: conf, log: log, serviceAuthEnabled: conf.Bool("hadoop.security.authorization")}
-	err := g.loadProxyUsers(conf)
-	if g.serviceAuthEnabled {
-		err = errors.Join(err, g.loadServiceACLs(conf))
+	a := &Authorizer{conf: conf, log: log, serviceAuthEnabled: conf.Bool("hadoop.security.authorization")}
+	err := a.loadProxyUsers(conf)
+	if a.serviceAuthEnabled {
+		err = errors.Join(err, a.loadServiceACLs(conf))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return g, nil
+	return a, nil
 }
 
 func (a *Authorizer) loadServiceACLs(conf *site.Conf) error {
-	s, unresolved, err := readServiceACLs(conf)
+	services, unresolved, err := readServiceACLs(conf)
 	if err != nil {
 		return err
 	}
 	a.warnUnresolvedHosts(unresolved)
-	a.services.Store(&s)
+	a.services.Store(&services)
 	return nil
 }
 
 func (a *Authorizer) loadProxyUsers(conf *site.Conf) error {
-	p, unresolved, err := readProxyRules(conf, ProxyPrefix)
+	proxies, unresolved, err := readProxyRules(conf, ProxyPrefix)
 	if err != nil {
 		return err
 	}
 	a.warnUnresolvedHosts(unresolved)
-	a.proxies.Store(&p)
+	a.proxies.Store(&proxies)
 	return nil
 }
 
@@ -70,14 +70,15 @@ func (a *Authorizer) warnUnresolvedHosts(hosts []string) {
 	}
 }
 
-// Authorize returns an error like Hadoop's AuthorizationException if p may not use protocol.
-func (a *Authorizer) Authorize(p *hadooprpc.Peer, protocol string, groups Groups) error {
-	if err := checkImpersonation(*a.proxies.Load(), p, groups); err != nil {
+// Authorize returns an error like Hadoop's AuthorizationException if peer may not use protocol.
+func (a *Authorizer) Authorize(peer *hadooprpc.Peer, protocol string, groups Groups) error {
+	if err := checkImpersonation(*a.proxies.Load(), peer, groups); err != nil {
 		return err
 	}
 	if !a.serviceAuthEnabled {
 		return nil
 	}
+
 	// Check the protocol, the user and the host, in Hadoop's order.
 	if protocol == "" {
 		return errors.New("Null protocol not authorized")
@@ -86,22 +87,27 @@ func (a *Authorizer) Authorize(p *hadooprpc.Peer, protocol string, groups Groups
 	if !ok {
 		return errors.New("Unknown protocol: " + protocol)
 	}
-	s := (*a.services.Load())[key]
-	user := hadooprpc.ShortUserName(p.User)
-	in, err := s.users.containsUser(user, groups)
-	if err == nil && in {
-		in, err = s.blockedUsers.containsUser(user, groups)
-		in = !in
+
+	service := (*a.services.Load())[key]
+	user := hadooprpc.ShortUserName(peer.User)
+	allowed, err := service.users.containsUser(user, groups)
+	if err == nil && allowed {
+		var blocked bool
+		blocked, err = service.blockedUsers.containsUser(user, groups)
+		allowed = !blocked
 	}
-	if err != nil || !in {
+	if err != nil || !allowed {
 		reason := "denied by configured ACL"
 		if err != nil {
 			reason = err.Error()
 		}
-		return fmt.Errorf("User %s is not authorized for protocol interface %s: %s", formatUser(p), protocol, reason)
+		return fmt.Errorf("User %s is not authorized for protocol interface %s: %s",
+			formatUser(peer), protocol, reason)
 	}
-	if !s.hosts.contains(p.Addr) || s.blockedHosts.contains(p.Addr) {
-		return fmt.Errorf("Host %s is not authorized for protocol interface %s", p.Addr.Unmap(), protocol)
+
+	if !service.hosts.contains(peer.Addr) || service.blockedHosts.contains(peer.Addr) {
+		return fmt.Errorf("Host %s is not authorized for protocol interface %s",
+			peer.Addr.Unmap(), protocol)
 	}
 	return nil
 }
@@ -123,6 +129,7 @@ func (a *Authorizer) reloadSettings(description string, load func(*site.Conf) er
 	if a.conf == nil {
 		return nil // this Authorizer has no configuration files to reload
 	}
+
 	conf, err := a.conf.Reload()
 	if err == nil {
 		err = load(conf)

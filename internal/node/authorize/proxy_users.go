@@ -26,31 +26,35 @@ func readProxyRules(conf *site.Conf, prefix string) (map[string]*proxyRule, []st
 	var errs []error
 	var unresolved []string
 	for _, key := range conf.NamesWithPrefix(prefix) {
-		user, what, ok := cutLastDot(strings.TrimPrefix(key, prefix))
+		user, setting, ok := cutLastDot(strings.TrimPrefix(key, prefix))
 		value, _ := conf.Lookup(key)
 		if !ok || user == "" {
 			continue
 		}
-		p := proxies[user]
-		if p == nil {
-			p = &proxyRule{}
-			proxies[user] = p
+
+		rule := proxies[user]
+		if rule == nil {
+			rule = &proxyRule{}
+			proxies[user] = rule
 		}
-		switch what {
+
+		switch setting {
 		case "users":
-			p.users = value
+			rule.users = value
 		case "groups":
-			p.groups = value
+			rule.groups = value
 		case "hosts":
 			var err error
-			if p.hosts, err = parseHostList(value, resolveHost); err != nil {
+			rule.hosts, err = parseHostList(value, resolveHost)
+			if err != nil {
 				errs = append(errs, fmt.Errorf("%s: %s: %w", conf.Origin(key), key, err))
 			}
-			unresolved = append(unresolved, p.hosts.unresolved...)
+			unresolved = append(unresolved, rule.hosts.unresolved...)
 		}
 	}
-	for _, p := range proxies {
-		p.allowed = newACL(p.users, p.groups)
+
+	for _, rule := range proxies {
+		rule.allowed = newACL(rule.users, rule.groups)
 	}
 	return proxies, unresolved, errors.Join(errs...)
 }
@@ -58,8 +62,8 @@ func readProxyRules(conf *site.Conf, prefix string) (map[string]*proxyRule, []st
 // IsProxyUserSetting reports whether key is a proxy user setting.
 func IsProxyUserSetting(key string) bool {
 	rest, ok := strings.CutPrefix(key, ProxyPrefix)
-	user, what, cut := cutLastDot(rest)
-	return ok && cut && user != "" && (what == "users" || what == "groups" || what == "hosts")
+	user, setting, cut := cutLastDot(rest)
+	return ok && cut && user != "" && (setting == "users" || setting == "groups" || setting == "hosts")
 }
 
 // cutLastDot splits s around its last dot and reports whether there is one.
@@ -77,23 +81,27 @@ func checkImpersonation(proxies map[string]*proxyRule, peer *hadooprpc.Peer, gro
 	if peer.RealUser == "" || peer.Proof != nil && peer.Proof.Method == protocol.AuthToken {
 		return nil
 	}
-	real := peer.RealUser
+
+	realUser := peer.RealUser
 	if peer.Proof != nil {
-		real = peer.Proof.Principal
+		realUser = peer.Proof.Principal
 	}
-	p := proxies[hadooprpc.ShortUserName(peer.RealUser)]
-	in := false
-	if p != nil {
+
+	rule := proxies[hadooprpc.ShortUserName(peer.RealUser)]
+	allowed := false
+	if rule != nil {
 		var err error
-		if in, err = p.allowed.containsUser(hadooprpc.ShortUserName(peer.User), groups); err != nil {
-			return fmt.Errorf("User: %s is not allowed to impersonate %s: %w", real, peer.User, err)
+		allowed, err = rule.allowed.containsUser(hadooprpc.ShortUserName(peer.User), groups)
+		if err != nil {
+			return fmt.Errorf("User: %s is not allowed to impersonate %s: %w", realUser, peer.User, err)
 		}
 	}
-	if !in {
-		return fmt.Errorf("User: %s is not allowed to impersonate %s", real, peer.User)
+	if !allowed {
+		return fmt.Errorf("User: %s is not allowed to impersonate %s", realUser, peer.User)
 	}
-	if !p.hosts.contains(peer.Addr) {
-		return fmt.Errorf("Unauthorized connection for super-user: %s from IP /%s", real, peer.Addr.Unmap())
+	if !rule.hosts.contains(peer.Addr) {
+		return fmt.Errorf("Unauthorized connection for super-user: %s from IP /%s",
+			realUser, peer.Addr.Unmap())
 	}
 	return nil
 }

@@ -40,7 +40,8 @@ func ServiceACLKeys() (keys []string) {
 	seen := map[string]bool{}
 	for _, key := range policyKeys {
 		if !seen[key] {
-			seen[key], keys = true, append(keys, key)
+			seen[key] = true
+			keys = append(keys, key)
 		}
 	}
 	return append(keys, defaultKey)
@@ -100,29 +101,29 @@ func (r *policyReader) readHostList(key, fallbackKey, defaultValue string) hostL
 	if !r.conf.IsSet(key) {
 		key = fallbackKey
 	}
-	m, err := parseHostList(r.lookupWithFallbackKey(key, key, defaultValue), resolveHost)
+
+	list, err := parseHostList(r.lookupWithFallbackKey(key, key, defaultValue), resolveHost)
 	if err != nil {
 		r.errs = append(r.errs, fmt.Errorf("%s: %s: %w", r.conf.Origin(key), key, err))
 	}
-	if strings.HasSuffix(key, blockedSuffix) && len(m.unresolved) > 0 {
-		r.errs = append(
-			r.errs,
-			fmt.Errorf("%s: %s: %s can't be resolved, so they would not be blocked", r.conf.Origin(key), key, strings.Join(m.unresolved, ", ")),
-		)
+	if strings.HasSuffix(key, blockedSuffix) && len(list.unresolved) > 0 {
+		r.errs = append(r.errs, fmt.Errorf("%s: %s: %s can't be resolved, so they would not be blocked",
+			r.conf.Origin(key), key, strings.Join(list.unresolved, ", ")))
 	}
-	r.unresolved = append(r.unresolved, m.unresolved...)
-	return m
+
+	r.unresolved = append(r.unresolved, list.unresolved...)
+	return list
 }
 
 // formatUser formats a peer's user like Hadoop's UserGroupInformation.
-func formatUser(p *hadooprpc.Peer) string {
-	who := cmp.Or(p.RealUser, p.User)
-	if p.Proof != nil && (p.Proof.Method == protocol.AuthKerberos || p.RealUser == "") {
-		who = p.Proof.Principal
+func formatUser(peer *hadooprpc.Peer) string {
+	who := cmp.Or(peer.RealUser, peer.User)
+	if peer.Proof != nil && (peer.Proof.Method == protocol.AuthKerberos || peer.RealUser == "") {
+		who = peer.Proof.Principal
 	}
-	who += " (auth:" + p.Proof.MethodName() + ")"
-	if p.RealUser != "" {
-		return p.User + " (auth:PROXY) via " + who
+	who += " (auth:" + peer.Proof.MethodName() + ")"
+	if peer.RealUser != "" {
+		return peer.User + " (auth:PROXY) via " + who
 	}
 	return who
 }
@@ -130,9 +131,11 @@ func formatUser(p *hadooprpc.Peer) string {
 // RequireDataNodePrincipal returns an error unless the Kerberos principal of a service's peer
 // matches the given pattern; see kerberos.MatchesPrincipal. Unlike in Hadoop, the check applies
 // even without hadoop.security.authorization, so ordinary users cannot pose as DataNodes.
-func RequireDataNodePrincipal(principal string, p *hadooprpc.Peer, service string) error {
-	if p.Proof == nil || p.Proof.Method != protocol.AuthKerberos || p.RealUser != "" || !kerberos.MatchesPrincipal(principal, p.Proof.Principal) {
-		return fmt.Errorf("User %s is not authorized for protocol interface %s: this service is only accessible by %s", formatUser(p), service, principal)
+func RequireDataNodePrincipal(principal string, peer *hadooprpc.Peer, service string) error {
+	isDirectKerberos := peer.Proof != nil && peer.Proof.Method == protocol.AuthKerberos && peer.RealUser == ""
+	if !isDirectKerberos || !kerberos.MatchesPrincipal(principal, peer.Proof.Principal) {
+		return fmt.Errorf("User %s is not authorized for protocol interface %s: "+
+			"this service is only accessible by %s", formatUser(peer), service, principal)
 	}
 	return nil
 }
@@ -140,7 +143,8 @@ func RequireDataNodePrincipal(principal string, p *hadooprpc.Peer, service strin
 // IsDataNodeProtocol reports whether protocol is used only by DataNodes.
 func IsDataNodeProtocol(protocol string) bool {
 	switch protocol {
-	case hdfspb.DatanodeProtocol, hdfspb.DatanodeLifelineProtocol, hdfspb.InterDatanodeProtocol, control.NameNodeProtocol:
+	case hdfspb.DatanodeProtocol, hdfspb.DatanodeLifelineProtocol,
+		hdfspb.InterDatanodeProtocol, control.NameNodeProtocol:
 		return true
 	}
 	return false
@@ -150,7 +154,8 @@ func IsDataNodeProtocol(protocol string) bool {
 // connections reserved for DataNodes and administrators. ClientProtocol never qualifies, and
 // DataNode protocols always do. Other protocols require the superuser or simple authentication.
 func ReservedConnectionPredicate(clientProtocol, superuser string) func(*hadooprpc.Peer, string) bool {
-	return func(p *hadooprpc.Peer, protocol string) bool {
-		return protocol != "" && protocol != clientProtocol && (p.Proof == nil || p.User == superuser || IsDataNodeProtocol(protocol))
+	return func(peer *hadooprpc.Peer, protocol string) bool {
+		return protocol != "" && protocol != clientProtocol &&
+			(peer.Proof == nil || peer.User == superuser || IsDataNodeProtocol(protocol))
 	}
 }
