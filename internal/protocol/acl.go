@@ -37,9 +37,11 @@ func ExpandACLWithMode(mode dfs.Mode, extended []dfs.ACLEntry) []dfs.ACLEntry {
 	if len(access) > 0 {
 		group = dfs.ACLMask
 	}
+
 	full := make([]dfs.ACLEntry, 0, len(extended)+3)
 	full = append(full, dfs.ACLEntry{Type: dfs.ACLUser, Perm: dfs.Access(mode>>6) & 7})
 	full = append(full, access...)
-	full = append(full, dfs.ACLEntry{Type: group, Perm: dfs.Access(mode>>3) & 7}, dfs.ACLEntry{Type: dfs.ACLOther, Perm: dfs.Access(mode) & 7})
+	full = append(full, dfs.ACLEntry{Type: group, Perm: dfs.Access(mode>>3) & 7})
+	full = append(full, dfs.ACLEntry{Type: dfs.ACLOther, Perm: dfs.Access(mode) & 7})
 	return append(full, defaults...)
 }

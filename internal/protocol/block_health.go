@@ -13,15 +13,18 @@ type ReplicaCondition uint8
 // Replica conditions, from healthiest to least healthy; IsLive and IsReadable depend on this order.
 // There is none for dead DataNodes, whose replicas are not reported.
 const (
-	ReplicaLive                ReplicaCondition = 0
-	ReplicaStaleContent        ReplicaCondition = 1 // the replica's volume has sent no block report since its DataNode rejoined
+	ReplicaLive ReplicaCondition = 0
+	// ReplicaStaleContent means that the replica's volume has sent no block report since its
+	// DataNode rejoined.
+	ReplicaStaleContent        ReplicaCondition = 1
 	ReplicaStaleNode           ReplicaCondition = 2 // the replica is healthy, but its DataNode is stale
 	ReplicaExcess              ReplicaCondition = 3 // the replica is marked as excess
 	ReplicaDecommissioning     ReplicaCondition = 4
 	ReplicaDecommissioned      ReplicaCondition = 5
 	ReplicaEnteringMaintenance ReplicaCondition = 6 // the replica's DataNode is entering maintenance
 	ReplicaInMaintenance       ReplicaCondition = 7
-	ReplicaCorrupt             ReplicaCondition = 8 // the replica is corrupt, or is a stale leftover of a failed write
+	// ReplicaCorrupt means that the replica is corrupt, or is a stale leftover of a failed write.
+	ReplicaCorrupt ReplicaCondition = 8
 )
 
 // IsLive reports whether the replica is healthy and its DataNode is in service.
@@ -38,7 +41,8 @@ type ReplicaHealth struct {
 	// the replica can't be read. It is set independently of Condition.
 	NodeDown bool
 	Index    int // block index within a block group
-	// Array is the RAID-5 volume that holds the replica, or nil. It is set only for a file's blocks.
+	// Array is the RAID-5 volume that holds the replica, or nil. It is set only for a file's
+	// blocks.
 	Array *dfs.ArrayStatus
 }
 
@@ -115,9 +119,11 @@ func (b *BlockHealth) ReadableInternalBlocks(excludeDown bool) int {
 // erasure-coded block group unreadable. Replicas on down DataNodes count as already lost.
 func (b *BlockHealth) CriticalNodes() (nodes []string) {
 	for _, r := range b.Replicas {
-		without := BlockHealth{Replicas: slices.DeleteFunc(slices.Clone(b.Replicas), func(o ReplicaHealth) bool { return o.Node.UUID == r.Node.UUID })}
-		if at := r.Node.TransferAddr(); without.ReadableInternalBlocks(true) < b.EC.RequiredBlocks(b.Length) && !slices.Contains(nodes, at) {
-			nodes = append(nodes, at)
+		isOnSameNode := func(other ReplicaHealth) bool { return other.Node.UUID == r.Node.UUID }
+		without := BlockHealth{Replicas: slices.DeleteFunc(slices.Clone(b.Replicas), isOnSameNode)}
+		isCritical := without.ReadableInternalBlocks(true) < b.EC.RequiredBlocks(b.Length)
+		if addr := r.Node.TransferAddr(); isCritical && !slices.Contains(nodes, addr) {
+			nodes = append(nodes, addr)
 		}
 	}
 	return nodes
@@ -130,7 +136,10 @@ func (b *BlockHealth) IsLost() bool {
 	if b.EC != nil {
 		return b.Complete && b.ReadableInternalBlocks(false) < b.EC.RequiredBlocks(b.Length)
 	}
-	return (b.Complete || b.Length > 0 || b.MayHaveData) && b.ReadableReplicas() == 0 && (b.Group == nil || b.Group.Missing > 1)
+
+	holdsData := b.Complete || b.Length > 0 || b.MayHaveData
+	canReconstruct := b.Group != nil && b.Group.Missing <= 1
+	return holdsData && b.ReadableReplicas() == 0 && !canReconstruct
 }
 
 // IsUnavailable reports whether the block is not lost, but can't be read until a DataNode that is
@@ -218,7 +227,8 @@ type UnprovenBlock struct {
 	// Longer lists the longer replicas that have returned since, longest first. Each has one
 	// location.
 	Longer []dfs.LocatedBlock
-	// Awaited has the addresses of the DataNodes that have yet to report whether they have more bytes.
+	// Awaited has the addresses of the DataNodes that have yet to report whether they have more
+	// bytes.
 	Awaited []string
 	Path    string // of the file; set only by NameNode.ListUnprovenBlocks
 }

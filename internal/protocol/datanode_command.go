@@ -68,8 +68,8 @@ type Command struct {
 	// MinReplicas is set if a CmdRecover must fail rather than leave the block on the primary
 	// DataNode alone. That many Targets must respond or, for a copy-on-truncate, receive the copy.
 	MinReplicas int
-	// Overdue is the number of a CmdRecover's last Targets that have been waited for long enough. If
-	// they do not respond, they count as stale members.
+	// Overdue is the number of a CmdRecover's last Targets that have been waited for long enough.
+	// If they do not respond, they count as stale members.
 	Overdue int
 	// Incarnation is what the edit log records for the primary DataNode of a CmdRecover, or 0. See
 	// blockrecovery.Member.
@@ -83,8 +83,8 @@ type Command struct {
 	// Flushed is the length that the writer of a CmdRecover's block has reported. Block has the
 	// binding one. See blockrecovery.Evidence.
 	Flushed int64
-	// MayUseReserve lets a CmdReconstruct use the space that is reserved for parity. The NameNode sets
-	// it for an encoding after which the DataNode can delete at least as many bytes.
+	// MayUseReserve lets a CmdReconstruct use the space that is reserved for parity. The NameNode
+	// sets it for an encoding after which the DataNode can delete at least as many bytes.
 	MayUseReserve bool
 }
 

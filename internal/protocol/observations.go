@@ -2,8 +2,9 @@ package protocol
 
 import "time"
 
-// MaxObservedPeers limits the slow and the doubted peers in a heartbeat. Clients choose the addresses
-// to which a DataNode forwards their writes, and must not be able to inflate its heartbeats.
+// MaxObservedPeers limits the slow and the doubted peers in a heartbeat. Clients choose the
+// addresses to which a DataNode forwards their writes, and must not be able to inflate its
+// heartbeats.
 const MaxObservedPeers = 16
 
 // Observations is what a DataNode has noticed about its volumes and its peers. The NameNode derives

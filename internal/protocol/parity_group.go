@@ -76,8 +76,8 @@ type BlockMeta struct {
 	Kind        BlockKind     // whether this is a file block, a parity block or a deleted file's block
 	Group       dfs.BlockID   // ID of the parity block that protects this block; 0 if none
 	EC          *dfs.ECPolicy // erasure coding policy; nil unless the block is striped
-	// AppendedAt is the file's modification time in Unix ms, if this is an ungrouped last block under
-	// a parity policy that continues a short block and can still grow. Otherwise it is 0.
+	// AppendedAt is the file's modification time in Unix ms, if this is an ungrouped last block
+	// under a parity policy that continues a short block and can still grow. Otherwise it is 0.
 	AppendedAt int64
 }
 

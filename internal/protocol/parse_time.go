@@ -10,14 +10,22 @@ func ParseTime(text string, now time.Time) (time.Time, bool) {
 	if ago, err := time.ParseDuration(text); err == nil {
 		return now.Add(-ago), true
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+
+	dateLayouts := []string{
+		time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04",
+		time.DateTime, "2006-01-02 15:04", time.DateOnly,
+	}
+	for _, layout := range dateLayouts {
 		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
 			return t, true
 		}
 	}
+
+	// A time of day without a date means today.
 	for _, layout := range []string{time.TimeOnly, "15:04"} {
 		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			return time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location()), true
+			year, month, day := now.Date()
+			return time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), 0, now.Location()), true
 		}
 	}
 	return now, false

@@ -19,7 +19,8 @@ type Caller struct {
 	Auth     *AuthInfo  // authentication details; nil with simple authentication
 	// IsFirstAttempt is set if the client says that it has not sent the call before.
 	IsFirstAttempt bool
-	// IsRetry is set if the client says that it has. Neither is set if it does not count attempts.
+	// IsRetry is set if the client says that it has sent the call before. Neither field is set if
+	// the client does not count attempts.
 	IsRetry bool
 }
 
@@ -32,9 +33,9 @@ const (
 	CreateFlagNewBlock        uint32 = 0x20
 	CreateFlagNoLocalWrite    uint32 = 0x40
 	CreateFlagShouldReplicate uint32 = 0x80
-	// CreateFlagTrueReplication is Redoubt's extension, which others ignore. It marks an append whose
-	// writer decides for itself how many DataNodes it needs, so that the response must have the
-	// file's own replication.
+	// CreateFlagTrueReplication is Redoubt's extension, which other servers ignore. It marks an
+	// append whose writer decides for itself how many DataNodes it needs, so that the response must
+	// have the file's own replication.
 	CreateFlagTrueReplication uint32 = 1 << 30
 )
 
@@ -145,24 +146,26 @@ type ResponseCache interface {
 
 // CopyListing copies a directory listing page out of a ListingView, which is valid only
 // temporarily. The copy may be kept.
-func CopyListing(p ListingView) *dfs.Listing {
-	l := &dfs.Listing{Entries: make([]dfs.ListEntry, p.Len()), Remaining: p.RemainingEntries()}
+func CopyListing(view ListingView) *dfs.Listing {
+	listing := &dfs.Listing{Entries: make([]dfs.ListEntry, view.Len()), Remaining: view.RemainingEntries()}
 	total := 0
-	for i := range l.Entries {
-		p.Entry(&l.Entries[i], i)
-		total += len(l.Entries[i].Name)
+	for i := range listing.Entries {
+		view.Entry(&listing.Entries[i], i)
+		total += len(listing.Entries[i].Name)
 	}
-	names := make([]byte, 0, total) // copy all entry names into a single allocation
-	for i := range l.Entries {
-		names = append(names, l.Entries[i].Name...)
+
+	// Copy all entry names into a single allocation.
+	names := make([]byte, 0, total)
+	for i := range listing.Entries {
+		names = append(names, listing.Entries[i].Name...)
 	}
 	all, at := string(names), 0
-	for i := range l.Entries {
-		n := len(l.Entries[i].Name)
-		l.Entries[i].Name = all[at : at+n]
+	for i := range listing.Entries {
+		n := len(listing.Entries[i].Name)
+		listing.Entries[i].Name = all[at : at+n]
 		at += n
 	}
-	return l
+	return listing
 }
 
 // BadBlock identifies replicas that a client or DataNode found to be corrupt.

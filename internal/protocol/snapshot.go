@@ -22,6 +22,7 @@ func (d *SnapshotDiff) Report() []dfs.SnapshotChange {
 	if !d.Reversed {
 		return d.Changes
 	}
+
 	list := slices.Clone(d.Changes)
 	for i := range list {
 		switch c := &list[i]; c.Kind {
@@ -40,26 +41,27 @@ func (d *SnapshotDiff) Report() []dfs.SnapshotChange {
 func (d *SnapshotDiff) Page(index int) *dfs.SnapshotDiffPage {
 	from := min(max(index, 0), len(d.Changes))
 	to := min(from+diffPageSize, len(d.Changes))
-	p := &dfs.SnapshotDiffPage{Reversed: d.Reversed, Index: -1}
+	page := &dfs.SnapshotDiffPage{Reversed: d.Reversed, Index: -1}
 	if to < len(d.Changes) {
-		p.Path, p.Index = d.Changes[to].Path, to
+		page.Path, page.Index = d.Changes[to].Path, to
 	}
-	for _, x := range d.Changes[from:to] {
-		c := dfs.SnapshotDiffEntry{Path: x.Path, Dir: x.Dir, ID: x.ID}
-		switch x.Kind {
+
+	for _, change := range d.Changes[from:to] {
+		entry := dfs.SnapshotDiffEntry{Path: change.Path, Dir: change.Dir, ID: change.ID}
+		switch change.Kind {
 		case dfs.SnapshotModified:
-			c.Reference, c.Dir = x.Dir != 0, x.ID
-			p.Modified = append(p.Modified, c)
+			entry.Reference, entry.Dir = change.Dir != 0, change.ID
+			page.Modified = append(page.Modified, entry)
 		case dfs.SnapshotCreated:
-			p.Created = append(p.Created, c)
+			page.Created = append(page.Created, entry)
 		case dfs.SnapshotRenamed:
-			c.Reference, c.Target = true, x.Target
-			p.Deleted = append(p.Deleted, c)
+			entry.Reference, entry.Target = true, change.Target
+			page.Deleted = append(page.Deleted, entry)
 		default:
-			p.Deleted = append(p.Deleted, c)
+			page.Deleted = append(page.Deleted, entry)
 		}
 	}
-	return p
+	return page
 }
 
 // RestorePoint is a named point in time to which the whole namespace can be restored.

@@ -6,6 +6,6 @@ const UnreadableBySuperuser = "security.hdfs.unreadable.by.superuser"
 
 // Extended attributes in the raw namespace that store encryption metadata, as in HDFS.
 const (
-	ZoneXAttr    = "hdfs.crypto.encryption.zone"      // extended attribute on the root directory of an encryption zone
-	FileKeyXAttr = "hdfs.crypto.file.encryption.info" // extended attribute on each file in an encryption zone
+	ZoneXAttr    = "hdfs.crypto.encryption.zone"      // on the root directory of an encryption zone
+	FileKeyXAttr = "hdfs.crypto.file.encryption.info" // on each file in an encryption zone
 )

@@ -28,16 +28,16 @@ type Member struct {
 	Node    string // the DataNode's UUID
 	Storage string // the storage ID of the volume that the NameNode chose
 	Addr    string // the DataNode's data transfer address
-	// Incarnation is the DataNode's incarnation when the pipeline was logged, or 0 if it is unknown.
-	// A DataNode draws a new one when it starts and when its volumes change, which are the only ways
-	// in which it loses a replica unawares.
+	// Incarnation is the DataNode's incarnation when the pipeline was logged, or 0 if it is
+	// unknown. A DataNode draws a new one when it starts and when its volumes change, which are the
+	// only ways in which it loses a replica unawares.
 	Incarnation uint64
 }
 
 // Evidence is what is known about the replicas of a block.
 type Evidence struct {
-	// Block has the generation stamp and the binding length from the edit log. The length is a lower
-	// bound, unless Exact is set, as for a truncate or a committed block.
+	// Block has the generation stamp and the binding length from the edit log. The length is a
+	// lower bound, unless Exact is set, as for a truncate or a committed block.
 	Block dfs.Block
 	Exact bool
 	// Flushed is the length that the writer has reported, or 0. Every member once had those bytes.
@@ -60,9 +60,12 @@ type Evidence struct {
 func (e *Evidence) IsIncomplete() bool { return e.Absent+e.Stale > 0 || e.Unlisted }
 
 // MayHideLongerReplica reports whether the length rests on a member's word that it has no replica.
-// That is no reason to wait, but no proof either: the member may be running without one of its disks.
+// That is no reason to wait, but no proof either: the member may be running without one of its
+// disks.
 func (e *Evidence) MayHideLongerReplica() bool {
-	isIntactWitness := func(r protocol.Replica) bool { return IsWitness(r, e.Block) && r.Block.Length >= e.LoggedLength() }
+	isIntactWitness := func(r protocol.Replica) bool {
+		return IsWitness(r, e.Block) && r.Block.Length >= e.LoggedLength()
+	}
 	return e.Empty > 0 && !e.Exact && !slices.ContainsFunc(e.Replicas, isIntactWitness)
 }
 
@@ -72,8 +75,8 @@ func (e *Evidence) LoggedLength() int64 { return max(e.Block.Length, e.Flushed) 
 // Response is the outcome of asking a member for its replica in a block recovery.
 type Response struct {
 	Replica *protocol.Replica // nil if the member has none, or is silent
-	// IsSilent is set if the member has not answered, or cannot read its replica. IsOverdue is set if
-	// it has been waited for long enough.
+	// IsSilent is set if the member has not answered, or cannot read its replica. IsOverdue is set
+	// if the member has been waited for long enough.
 	IsSilent, IsOverdue bool
 	// HasLostNothing is set if the member says that it still has the incarnation in the edit log.
 	HasLostNothing bool
@@ -84,12 +87,15 @@ type Response struct {
 // A member that has lost nothing and has no replica has never received a byte from this pipeline.
 // Unless an earlier pipeline has acknowledged some, it is a witness that the block is empty.
 func (e *Evidence) AddResponse(r Response) bool {
+	hasUsableReplica := r.Replica != nil &&
+		r.Replica.Block.GenStamp >= e.Block.GenStamp && r.Replica.State <= dfs.ReplicaRWR
+
 	switch {
 	case r.IsSilent && r.IsOverdue:
 		e.Stale++
 	case r.IsSilent:
 		e.Absent++
-	case r.Replica != nil && r.Replica.Block.GenStamp >= e.Block.GenStamp && r.Replica.State <= dfs.ReplicaRWR:
+	case hasUsableReplica:
 		e.Replicas = append(e.Replicas, *r.Replica)
 		return true
 	case r.HasLostNothing && e.LoggedLength() == 0:

@@ -52,8 +52,8 @@ func (r *Report) BuildEvents(lookup func(dfs.BlockID) Replica) (events []protoco
 // stored it, so its address tells whether the replica has changed again.
 type change struct {
 	id dfs.BlockID
-	// begun is the start of a write. If the replica is gone, its DataNode must not pass for a member
-	// of the pipeline that has never received a byte.
+	// begun is the start of a write. If the replica is gone, its DataNode must not pass for a
+	// member of the pipeline that has never received a byte.
 	begun protocol.ReplicaEvent
 	// deleted has the last deletion on each volume. It ends the NameNode's record of the old
 	// replica, which may be marked as corrupt.
@@ -77,31 +77,36 @@ func (c *change) addEvent(e protocol.ReplicaEvent) {
 }
 
 // appendEvents appends the events that take the NameNode from any earlier state of the replica to
-// r. The NameNode applies them atomically.
-func (c *change) appendEvents(dst []protocol.ReplicaEvent, r Replica) []protocol.ReplicaEvent {
-	if r.Storage == "" {
+// the given one. The NameNode applies them atomically.
+func (c *change) appendEvents(dst []protocol.ReplicaEvent, replica Replica) []protocol.ReplicaEvent {
+	if replica.Storage == "" {
 		if c.begun.Kind != 0 {
 			dst = append(dst, c.begun)
 		}
 		absent := protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: dfs.Block{ID: c.id}}
 		return append(append(dst, c.deleted...), absent)
 	}
-	var moved []protocol.ReplicaEvent // these come last, so that the block never lacks a replica
+
+	// Deletions from other volumes come last, so that the block never lacks a replica.
+	var moved []protocol.ReplicaEvent
 	for _, e := range c.deleted {
-		if e.Storage == r.Storage || e.Storage == "" {
+		if e.Storage == replica.Storage || e.Storage == "" {
 			dst = append(dst, e)
 		} else {
 			moved = append(moved, e)
 		}
 	}
+
 	describe := func(kind protocol.EventKind) protocol.ReplicaEvent {
-		return protocol.ReplicaEvent{Kind: kind, Storage: r.Storage, Block: r.Block}
+		return protocol.ReplicaEvent{Kind: kind, Storage: replica.Storage, Block: replica.Block}
 	}
 	stillHolds := func(e protocol.ReplicaEvent) bool {
-		return e.Storage == r.Storage && e.Block == r.Block && r.State == dfs.ReplicaFinalized && !r.Corrupt
+		return e.Storage == replica.Storage && e.Block == replica.Block &&
+			replica.State == dfs.ReplicaFinalized && !replica.Corrupt
 	}
+
 	switch {
-	case r.State != dfs.ReplicaFinalized:
+	case replica.State != dfs.ReplicaFinalized:
 		dst = append(dst, describe(protocol.EventReceiving))
 	case stillHolds(c.received):
 		dst = append(dst, c.received)
@@ -111,7 +116,7 @@ func (c *change) appendEvents(dst []protocol.ReplicaEvent, r Replica) []protocol
 	if stillHolds(c.verified) {
 		dst = append(dst, c.verified)
 	}
-	if r.Corrupt {
+	if replica.Corrupt {
 		dst = append(dst, describe(protocol.EventCorrupt))
 	}
 	return append(dst, moved...)

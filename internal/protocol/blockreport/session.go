@@ -91,6 +91,8 @@ func (s *Session) AddEvent(e protocol.ReplicaEvent) {
 		s.failedCopies = appendUnlessFull(s.failedCopies, e)
 		return
 	}
+
+	// If the queue overflows, forget the changes. The new registration calls for a full report.
 	if len(s.queue) == maxPending {
 		s.changes, s.queue = nil, nil
 		s.Unregister()
@@ -98,6 +100,8 @@ func (s *Session) AddEvent(e protocol.ReplicaEvent) {
 	if s.changes == nil {
 		s.changes = map[dfs.BlockID]*change{}
 	}
+
+	// A stored change is immutable, so update a copy.
 	c := change{id: e.Block.ID}
 	if earlier := s.changes[c.id]; earlier != nil {
 		c = *earlier
@@ -139,15 +143,16 @@ func (s *Session) NextReport() Report {
 	case s.fullReports > 0:
 		return Report{Kind: Full, Request: s.request, fullReports: s.fullReports}
 	case len(s.queue)+len(s.failedCopies)+len(s.results) > 0:
-		r := Report{Kind: Incremental}
+		report := Report{Kind: Incremental}
 		for _, id := range firstOf(s.queue, maxChangesPerReport) {
-			r.changes = append(r.changes, s.changes[id])
+			report.changes = append(report.changes, s.changes[id])
 		}
-		if len(r.changes) == len(s.queue) {
-			r.failedCopies = firstOf(s.failedCopies, maxOutcomesPerReport)
-			r.Results = firstOf(s.results, maxOutcomesPerReport)
+		// Results must not overtake the changes that their commands have caused (invariant 3).
+		if len(report.changes) == len(s.queue) {
+			report.failedCopies = firstOf(s.failedCopies, maxOutcomesPerReport)
+			report.Results = firstOf(s.results, maxOutcomesPerReport)
 		}
-		return r
+		return report
 	case len(s.suspects) > 0:
 		return Report{Kind: BadBlocks, Suspects: firstOf(s.suspects, maxOutcomesPerReport)}
 	case len(s.parityResults) > 0:
@@ -163,20 +168,24 @@ func (s *Session) Acknowledge(r Report, number uint64) {
 		s.fullReports -= r.fullReports
 		s.reportedIn, s.forgottenUpTo = nil, number
 	}
+
 	s.failedCopies = s.failedCopies[len(r.failedCopies):]
 	s.results = s.results[len(r.Results):]
 	s.suspects = s.suspects[len(r.Suspects):]
 	if r.Kind == Parity {
 		s.parityResults = s.parityResults[1:]
 	}
+
 	for _, c := range r.changes {
 		if len(s.queue) == 0 || s.queue[0] != c.id {
 			return // the queue has overflowed meanwhile
 		}
-		if s.queue = s.queue[1:]; s.changes[c.id] != c {
-			s.queue = append(s.queue, c.id) // it has changed again
+		s.queue = s.queue[1:]
+		if s.changes[c.id] != c {
+			s.queue = append(s.queue, c.id) // the replica has changed again
 			continue
 		}
+
 		delete(s.changes, c.id)
 		if len(s.reportedIn) == maxPending {
 			s.reportedIn, s.forgottenUpTo = nil, number
@@ -197,9 +206,9 @@ func (s *Session) IsUpToDate() bool {
 func (s *Session) HasBacklog() bool { return s.fullReports > 0 || len(s.queue) > maxChangesPerReport }
 
 // RefusesDeletion reports whether a replica must survive a command to delete it. lastReport is the
-// number of the last report that the NameNode had applied when it decided. If the replica has changed
-// or has been reported since, the NameNode may now rely on it. It is then reported again, so that the
-// NameNode decides again. Call RefusesDeletion just before the deletion.
+// number of the last report that the NameNode had applied when it decided. If the replica has
+// changed or has been reported since, the NameNode may now rely on it. It is then reported again,
+// so that the NameNode decides again. Call RefusesDeletion just before the deletion.
 //
 //	DataNode   reports the start of an append, finishes it, and is cut off
 //	NameNode   takes the unfinished replica for stale, and answers a heartbeat with a deletion

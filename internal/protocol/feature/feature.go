@@ -29,8 +29,8 @@ const (
 	// The next four features change what an edit does. Every running cluster has them, but an edit
 	// from before its upgrade must be replayed without them.
 
-	// ClosedLengths adds the length at which an append has reopened a block, and lets lease recovery
-	// shorten a block in snapshots.
+	// ClosedLengths adds the length at which an append has reopened a block, and lets lease
+	// recovery shorten a block in snapshots.
 	ClosedLengths Level = 5
 	// RetainedPolicies makes a rename keep the storage policy if the destination has another
 	// redundancy scheme.

@@ -88,8 +88,8 @@ func Codes() []Code {
 		DataNodeNone, DataNodeDead, DataNodeDown, DataNodeLeaving, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare,
 		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail,
-		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent, DataNodeQuarantine,
-		DataNodeScrubOverdue, DataNodeRAIDDiskErrors,
+		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent,
+		DataNodeQuarantine, DataNodeScrubOverdue, DataNodeRAIDDiskErrors,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
 		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled,
 		HANoActive, HAUnreachable, HALagging, HAClockSkew, HAEvenVoters, HANoRollbackImage,
@@ -194,14 +194,17 @@ func (p Problems) Abridge() Problems {
 	slices.SortStableFunc(sorted, func(a, b Problem) int {
 		return cmp.Compare(b.Severity.Rank(), a.Severity.Rank())
 	})
+
 	total, seen := map[Code]int{}, map[Code]int{}
 	for _, problem := range sorted {
 		total[problem.Code]++
 	}
+
 	list := Problems{}
 	for _, problem := range sorted {
 		seen[problem.Code]++
-		if more := total[problem.Code] - maxPerCode; seen[problem.Code] == maxPerCode && more > 0 {
+		more := total[problem.Code] - maxPerCode
+		if seen[problem.Code] == maxPerCode && more > 0 {
 			problem.Summary += fmt.Sprintf(" (and %d more of this kind)", more)
 		}
 		if seen[problem.Code] <= maxPerCode {

@@ -13,12 +13,14 @@ import (
 // This file describes the problems that both a DataNode and the NameNode report.
 
 // restoreRAIDVolume is the remedy for a RAID-5 volume that has lost more than one disk.
-const restoreRAIDVolume = "Check that the volume's disks are connected and mounted, and writable, then restart the DataNode. " +
+const restoreRAIDVolume = "Check that the volume's disks are connected and mounted, and writable, " +
+	"then restart the DataNode. " +
 	"If more than one is broken, configure a new volume in dfs.datanode.data.dir instead."
 
 // recoverLateMount is the remedy for a DataNode that may have run before its disks were mounted.
-const recoverLateMount = "Stop the DataNode. If it has run without its disks, it has written blocks beneath " +
-	"their mount points: with those disks unmounted, move the data directories that are there elsewhere. " +
+const recoverLateMount = "Stop the DataNode. " +
+	"If it has run without its disks, it has written blocks beneath their mount points: " +
+	"with those disks unmounted, move the data directories that are there elsewhere. " +
 	"Mount all disks and start the DataNode, this once with any moved directories in " +
 	"redoubt.datanode.import.dir, written as in dfs.datanode.data.dir."
 
@@ -35,7 +37,8 @@ func (p *Problems) AddChangedPaths(node string, dirs []string) {
 // AddAbsentVolumes appends the problem of the DataNode at the address node, which runs without
 // volumes that held so many replicas.
 func (p *Problems) AddAbsentVolumes(node string, replicas int64) {
-	cause := " on volumes that DataNode " + node + " no longer has: a disk is not mounted, was mounted late, or was replaced"
+	cause := " on volumes that DataNode " + node + " no longer has: " +
+		"a disk is not mounted, was mounted late, or was replaced"
 	p.AddCount(DataNodeVolumeAbsent, Warning, replicas, "replica was"+cause, "replicas were"+cause,
 		recoverLateMount+" If the volumes will not return, run fs dfsadmin -refreshNodes.")
 }
@@ -43,10 +46,12 @@ func (p *Problems) AddAbsentVolumes(node string, replicas int64) {
 // AddFailedVolume appends the problem of the failed volume dir. ipcAddr is the RPC address of its
 // DataNode.
 func (p *Problems) AddFailedVolume(severity Severity, dir, summary, ipcAddr string) {
-	remedy := "Read the cause in the DataNode's log: if it says to move a file, do that, and keep the disk. " +
+	remedy := "Read the cause in the DataNode's log: " +
+		"if it says to move a file, do that, and keep the disk. " +
 		"Otherwise, mount its disk again, or replace the disk if it is broken. " +
 		"Then run fs dfsadmin -reconfig datanode " + shellquote.Quote(ipcAddr) + " start. " +
-		"If the DataNode has logged \"permission denied\", keep the disk, and first correct the owner and mode of its directories."
+		"If the DataNode has logged \"permission denied\", keep the disk, " +
+		"and first correct the owner and mode of its directories."
 	if strings.HasPrefix(dir, "raid5:") {
 		remedy = restoreRAIDVolume
 	}
@@ -54,58 +59,72 @@ func (p *Problems) AddFailedVolume(severity Severity, dir, summary, ipcAddr stri
 }
 
 // AddRAIDVolume appends the problems of a RAID-5 volume. node is the address of its DataNode.
-func (p *Problems) AddRAIDVolume(node string, a *dfs.ArrayStatus) {
+func (p *Problems) AddRAIDVolume(node string, array *dfs.ArrayStatus) {
 	var dirs []string
-	for _, m := range a.Members {
-		if m.State != "active" {
-			dirs = append(dirs, m.Dir)
+	for _, member := range array.Members {
+		if member.State != "active" {
+			dirs = append(dirs, member.Dir)
 		}
 	}
+
 	volume, missing := "a RAID-5 volume of DataNode "+node, strings.Join(dirs, ", ")
 	nodeArg, diskArg := shellquote.Quote(node), shellquote.Quote(missing)
 	replace := "run fs dfsadmin -raidReplace " + nodeArg + " " + diskArg + " " + diskArg + "."
+
 	switch {
-	case a.Lost:
-		p.Add(DataNodeRAIDDegraded, Critical, volume+" has lost more than one disk: "+missing, restoreRAIDVolume)
-	case a.Degraded && a.Rebuild.Err != "":
+	case array.Lost:
 		p.Add(DataNodeRAIDDegraded, Critical,
-			fmt.Sprintf("the rebuild of %s onto %s has stopped: %s", volume, a.Rebuild.Dir, a.Rebuild.Err),
-			"If a disk is full, free some space on it. Otherwise, mount an empty disk for "+missing+", and "+replace)
-	case a.Degraded && a.Rebuild.Dir != "":
-		p.Add(DataNodeRAIDDegraded, Warning, volume+" is being rebuilt onto "+a.Rebuild.Dir,
-			"Wait for the rebuild. Until it is complete, the loss of another disk would destroy the volume's data.")
-	case a.Degraded:
+			volume+" has lost more than one disk: "+missing, restoreRAIDVolume)
+	case array.Degraded && array.Rebuild.Err != "":
+		p.Add(DataNodeRAIDDegraded, Critical,
+			fmt.Sprintf("the rebuild of %s onto %s has stopped: %s",
+				volume, array.Rebuild.Dir, array.Rebuild.Err),
+			"If a disk is full, free some space on it. "+
+				"Otherwise, mount an empty disk for "+missing+", and "+replace)
+	case array.Degraded && array.Rebuild.Dir != "":
+		p.Add(DataNodeRAIDDegraded, Warning, volume+" is being rebuilt onto "+array.Rebuild.Dir,
+			"Wait for the rebuild. Until it is complete, "+
+				"the loss of another disk would destroy the volume's data.")
+	case array.Degraded:
 		p.Add(DataNodeRAIDDegraded, Critical, volume+" has lost "+missing+" and has no spare disk",
-			"The loss of another disk would destroy the volume's data. Mount the disk again, and do not erase it; "+
+			"The loss of another disk would destroy the volume's data. "+
+				"Mount the disk again, and do not erase it; "+
 				"if it is broken, mount an empty disk for "+missing+". Then "+replace)
-	case a.CorruptStripes > 0:
-		p.Add(DataNodeRAIDDegraded, Warning, "RAID-5 volume "+a.ID+" of DataNode "+node+" has stripes that can't be repaired",
-			"Run fs dfsadmin -raidVerify "+nodeArg+". The NameNode then replaces their replicas, if it has others.")
+	case array.CorruptStripes > 0:
+		p.Add(DataNodeRAIDDegraded, Warning,
+			"RAID-5 volume "+array.ID+" of DataNode "+node+" has stripes that can't be repaired",
+			"Run fs dfsadmin -raidVerify "+nodeArg+". "+
+				"The NameNode then replaces their replicas, if it has others.")
 	}
-	for _, m := range a.Members {
-		if m.IsFailing() {
+
+	for _, member := range array.Members {
+		if member.IsFailing() {
 			p.Add(DataNodeRAIDDiskErrors, Warning,
-				fmt.Sprintf("disk %s of %s may be dying: %d stripe units were unreadable or corrupt", m.Dir, volume, m.BadUnits),
-				"To repair them, run fs dfsadmin -raidVerify "+nodeArg+". Check the disk and its cable. To replace it, "+
-					"stop the DataNode, copy "+m.Dir+" to a new disk with cp -a, mount that in its place, start the DataNode, "+
-					"and repeat the repair. In either case, finally restart the DataNode, which resets the count.")
+				fmt.Sprintf("disk %s of %s may be dying: %d stripe units were unreadable or corrupt",
+					member.Dir, volume, member.BadUnits),
+				"To repair them, run fs dfsadmin -raidVerify "+nodeArg+". Check the disk and its cable. "+
+					"To replace it, stop the DataNode, copy "+member.Dir+" to a new disk with cp -a, "+
+					"mount that in its place, start the DataNode, and repeat the repair. "+
+					"In either case, finally restart the DataNode, which resets the count.")
 		}
 	}
-	if len(a.MissingSpares) > 0 && !a.Degraded {
-		unused := strings.Join(a.MissingSpares, ", ")
+
+	if len(array.MissingSpares) > 0 && !array.Degraded {
+		unused := strings.Join(array.MissingSpares, ", ")
 		p.Add(DataNodeRAIDNoSpare, Warning, volume+" lacks a spare disk: "+unused+" is out of service",
 			"Mount an empty disk for "+unused+". Then list the volume in dfs.datanode.data.dir as "+
-				formatVolumeWithAllSpares(a)+" and restart the DataNode.")
+				formatVolumeWithAllSpares(array)+" and restart the DataNode.")
 	}
 }
 
-// formatVolumeWithAllSpares returns the setting of a volume whose missing spares have been replaced.
-func formatVolumeWithAllSpares(a *dfs.ArrayStatus) string {
+// formatVolumeWithAllSpares returns the setting of a volume whose missing spares have been
+// replaced.
+func formatVolumeWithAllSpares(array *dfs.ArrayStatus) string {
 	var dirs []string
-	for _, m := range a.Members {
-		dirs = append(dirs, m.Dir)
+	for _, member := range array.Members {
+		dirs = append(dirs, member.Dir)
 	}
-	for _, dir := range slices.Concat(a.Spares, a.MissingSpares) {
+	for _, dir := range slices.Concat(array.Spares, array.MissingSpares) {
 		dirs = append(dirs, "spare="+dir)
 	}
 	return "raid5:" + strings.Join(dirs, ",")

@@ -62,6 +62,7 @@ func IsSubsetSum(sum uint64, ids []dfs.BlockID) bool {
 		}
 		return x
 	}
+
 	for _, id := range ids {
 		if b := reduce(Hash(id)); b != 0 {
 			basis = append(basis, b)
