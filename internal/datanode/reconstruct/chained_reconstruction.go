@@ -65,7 +65,7 @@ func newChainReader(
 func (in *sourceReader) openChain(ctx context.Context) (replicaStream, error) {
 	var tokens []*dfs.Token
 	for i := range in.chain {
-		if t := in.m.node.Token(in.chain[i].Block.ID, control.ChainModes); t != nil {
+		if t := in.re.node.Token(in.chain[i].Block.ID, control.ChainModes); t != nil {
 			tokens = append(tokens, t)
 		}
 		if len(in.chain[i].Targets) == 0 {
@@ -74,7 +74,7 @@ func (in *sourceReader) openChain(ctx context.Context) (replicaStream, error) {
 	}
 
 	body, err := control.AppendXORChainRequest(nil, &control.ChainRequest{
-		PoolID:  in.m.pool,
+		PoolID:  in.re.pool,
 		Client:  in.opt.client,
 		Offset:  in.at,
 		End:     in.end,
@@ -114,13 +114,13 @@ func (r *remoteStream) readChainValidationCRC() (uint32, error) {
 // receiver checks the reconstructed block. ValidationTrailer returns nil for a plain XOR, which has
 // no such check. Call it only after all data has been read.
 func (r *Reader) ValidationTrailer() *datatransfer.Response {
-	if r.x.opt.factors == nil {
+	if r.combiner.opt.factors == nil {
 		return nil
 	}
 	return &datatransfer.Response{Checksum: &datatransfer.ChecksumResult{
 		Type: dfs.ChecksumCRC32C,
 		Kind: datatransfer.ChecksumComposite,
-		Sum:  binary.BigEndian.AppendUint32(nil, r.x.validationCRC(r.start)),
+		Sum:  binary.BigEndian.AppendUint32(nil, r.combiner.validationCRC(r.start)),
 	}}
 }
 

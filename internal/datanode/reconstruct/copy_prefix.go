@@ -64,7 +64,7 @@ func (re *Reconstructor) reconstructPrefix(
 	}()
 
 	// Read to the end, where the Reader checks the CRC, but store only the prefix.
-	data := make([]byte, r.x.piece)
+	data := make([]byte, r.combiner.piece)
 	sums := make([]byte, r.sum.Size(len(data)))
 	for at := int64(0); at < source.Length; {
 		n, err := r.Read(data, nil)

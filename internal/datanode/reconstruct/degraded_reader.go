@@ -19,20 +19,20 @@ import (
 // one that the NameNode recorded. Clients get the same packets, checksums and errors as from a
 // replica.
 type Reader struct {
-	m     *Reconstructor
+	re    *Reconstructor
 	block dfs.Block
 	sum   datatransfer.Checksum
 	// want holds the block's checksums as recorded by the NameNode. They are checked only if the
 	// whole block is read.
-	want  protocol.BlockSum
-	x     *sourceCombiner
-	start int64
-	at    int64
-	crc   uint32
-	hash  hash.Hash // SHA-256 of the reconstructed data; nil if it is not checked
-	buf   []byte    // holds the most recently computed piece of the block
-	rest  []byte
-	err   error
+	want     protocol.BlockSum
+	combiner *sourceCombiner
+	start    int64
+	at       int64
+	crc      uint32
+	hash     hash.Hash // SHA-256 of the reconstructed data; nil if it is not checked
+	buf      []byte    // holds the most recently computed piece of the block
+	rest     []byte
+	err      error
 	// isChainLink is set if the Reader's output goes to another DataNode, as one step of a chained
 	// reconstruction. That DataNode then handles any read errors.
 	isChainLink bool
@@ -136,34 +136,34 @@ func newReader(
 	combiner *sourceCombiner,
 ) *Reader {
 	return &Reader{
-		m:     re,
-		block: b,
-		sum:   sum,
-		want:  recorded,
-		x:     combiner,
-		start: combiner.at,
-		at:    combiner.at,
+		re:       re,
+		block:    b,
+		sum:      sum,
+		want:     recorded,
+		combiner: combiner,
+		start:    combiner.at,
+		at:       combiner.at,
 	}
 }
 
 // computeFirstPiece computes the first bytes of the range, so that a failure is known before the
 // response is sent. On error it closes the source readers.
 func (r *Reader) computeFirstPiece() error {
-	if r.x.nextPieceLen() == 0 {
+	if r.combiner.nextPieceLen() == 0 {
 		return nil
 	}
 
-	r.buf = getPooledBuffer(r.x.piece)
+	r.buf = getPooledBuffer(r.combiner.piece)
 	err := r.fillBuffer()
 	if err != nil {
-		r.x.close()
+		r.combiner.close()
 	}
 	return err
 }
 
 // fillBuffer reconstructs the next part of the block into the Reader's buffer.
 func (r *Reader) fillBuffer() error {
-	r.rest = r.buf[:r.x.nextPieceLen()]
+	r.rest = r.buf[:r.combiner.nextPieceLen()]
 	return r.computePiece(r.rest)
 }
 
@@ -171,28 +171,28 @@ func (r *Reader) fillBuffer() error {
 // It checks the block's CRC before returning the final bytes, so a client that receives the end of
 // a block knows that all of it was correct.
 func (r *Reader) computePiece(p []byte) error {
-	if _, err := r.x.nextPiece(p); err != nil {
+	if _, err := r.combiner.nextPiece(p); err != nil {
 		return err
 	}
 
-	checksCRC := r.want.HasCRC && r.start == 0 && r.x.end == r.block.Length
-	isStriped := r.x.opt.factors != nil && !r.isChainLink
+	checksCRC := r.want.HasCRC && r.start == 0 && r.combiner.end == r.block.Length
+	isStriped := r.combiner.opt.factors != nil && !r.isChainLink
 	if checksCRC || isStriped {
 		r.crc = crc32.Update(r.crc, protocol.Castagnoli, p)
 	}
 	if r.hash != nil {
 		_, _ = r.hash.Write(p) // writing to a hash never fails
 	}
-	if r.x.nextPieceLen() > 0 {
+	if r.combiner.nextPieceLen() > 0 {
 		return nil
 	}
 
 	// That was the last piece, so the sources and the block can be checked.
-	if err := r.x.waitForSourceCRCs(); err != nil {
+	if err := r.combiner.waitForSourceCRCs(); err != nil {
 		return err
 	}
 	if isStriped {
-		return r.x.validateBlock(r.crc)
+		return r.combiner.validateBlock(r.crc)
 	}
 
 	err := verifyAgainstRecordedDigest(r.block, digestFromHash(r.hash), r.want.Digest)
@@ -202,7 +202,8 @@ func (r *Reader) computePiece(p []byte) error {
 			r.block, r.crc, r.want.CRC)
 	}
 	if err != nil {
-		r.m.enqueue(job{jobCheckSources, nil, protocol.Command{Block: r.block, Sources: r.x.sources}})
+		cmd := protocol.Command{Block: r.block, Sources: r.combiner.sources}
+		r.re.enqueue(job{jobCheckSources, nil, cmd})
 	}
 	return err
 }
@@ -214,28 +215,28 @@ func (r *Reader) Checksum() (dfs.ChecksumType, int) { return r.sum.Type, int(r.s
 func (r *Reader) StartOffset() int64 { return r.start }
 
 // EndOffset returns the offset at which reading stops.
-func (r *Reader) EndOffset() int64 { return r.x.end }
+func (r *Reader) EndOffset() int64 { return r.combiner.end }
 
 // Read fills data with the next bytes of the block, and sums, if not nil, with their checksums.
 func (r *Reader) Read(data, sums []byte) (int, error) {
 	if r.err != nil {
 		return 0, r.err
 	}
-	if r.at >= r.x.end {
+	if r.at >= r.combiner.end {
 		return 0, io.EOF
 	}
 
 	if r.isDegradedRead {
-		if err := r.m.acquireReadSlot(r.m.ctx, r.block); err != nil {
+		if err := r.re.acquireReadSlot(r.re.ctx, r.block); err != nil {
 			return 0, err
 		}
-		defer r.m.releaseReadSlot()
+		defer r.re.releaseReadSlot()
 	}
 
 	n := 0
-	for n < len(data) && r.at < r.x.end {
+	for n < len(data) && r.at < r.combiner.end {
 		if len(r.rest) == 0 {
-			if left := r.x.nextPieceLen(); left <= len(data)-n {
+			if left := r.combiner.nextPieceLen(); left <= len(data)-n {
 				// Compute directly into data to avoid a copy.
 				r.err = r.computePiece(data[n : n+left])
 				n, r.at = n+left, r.at+int64(left)
@@ -244,8 +245,8 @@ func (r *Reader) Read(data, sums []byte) (int, error) {
 			}
 			if r.err != nil {
 				if !r.isChainLink {
-					r.m.sourceCache.invalidate(r.block.ID)
-					r.m.counters.DegradedFailures.Add(1)
+					r.re.sourceCache.invalidate(r.block.ID)
+					r.re.counters.DegradedFailures.Add(1)
 				}
 				return 0, r.err
 			}
@@ -261,21 +262,21 @@ func (r *Reader) Read(data, sums []byte) (int, error) {
 		r.sum.ComputeSums(sums[:r.sum.Size(n)], data[:n])
 	}
 	if !r.isChainLink {
-		r.m.counters.DegradedBytes.Add(int64(n))
+		r.re.counters.DegradedBytes.Add(int64(n))
 	}
 	return n, nil
 }
 
 // Close stops reading the source blocks.
 func (r *Reader) Close() error {
-	r.x.close()
+	r.combiner.close()
 	if r.buf != nil {
 		putPooledBuffer(r.buf)
 		r.buf, r.rest = nil, nil
 	}
 	if r.isDegradedRead {
 		r.isDegradedRead = false
-		r.m.activeReaders.Add(-1)
+		r.re.activeReaders.Add(-1)
 	}
 	return nil
 }
@@ -342,4 +343,4 @@ func (r *Reader) computeChecksum(req *datatransfer.ChecksumRequest) (*datatransf
 }
 
 // PieceSize returns how many bytes of the block the Reader reconstructs at a time.
-func (r *Reader) PieceSize() int { return r.x.piece }
+func (r *Reader) PieceSize() int { return r.combiner.piece }

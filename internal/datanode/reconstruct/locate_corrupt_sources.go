@@ -64,7 +64,7 @@ func (re *Reconstructor) findInconsistentStripe(
 			return false, false, combiner.failed, err
 		}
 
-		sample := &stripeSample{g: dec, scratch: buf[:combiner.nextPieceLen()]}
+		sample := &stripeSample{dec: dec, scratch: buf[:combiner.nextPieceLen()]}
 		for i, in := range combiner.from {
 			sample.byIndex[in.src.Block.ID.Index()] = combiner.parts[i]
 		}
@@ -86,7 +86,7 @@ func (re *Reconstructor) reportCorruptSources(dec *stripedDecoder) {
 
 // stripeSample holds the same byte range from each readable internal block of a block group.
 type stripeSample struct {
-	g       *stripedDecoder
+	dec     *stripedDecoder
 	byIndex [dfs.MaxBlocksInGroup][]byte // sampled data by block index
 	scratch []byte                       // buffer for the weighted sum of the samples
 }
@@ -95,16 +95,16 @@ type stripeSample struct {
 // parity equations.
 func (s *stripeSample) isConsistent(ignoreMask uint) bool {
 	var rest []protocol.BlockSource
-	for i, src := range s.g.usable {
+	for i, src := range s.dec.usable {
 		if ignoreMask>>i&1 == 0 {
 			rest = append(rest, src)
 		}
 	}
 
 	// Each block beyond the first n gives one equation, whose sum must be all zeros.
-	n := s.g.minSources()
+	n := s.dec.minSources()
 	for i := n; i < len(rest); i++ {
-		factors, err := s.g.parityCheckCoefficients(rest[:n], &rest[i])
+		factors, err := s.dec.parityCheckCoefficients(rest[:n], &rest[i])
 		if err != nil {
 			return false
 		}
@@ -120,7 +120,7 @@ func (s *stripeSample) isConsistent(ignoreMask uint) bool {
 // first: one corrupt internal block or two swapped ones, then two corrupt blocks, then three. If
 // exactly one cause fits, it excludes the corrupt blocks or undoes the swap, and returns true.
 func (s *stripeSample) locateCorruption() bool {
-	dec := s.g
+	dec := s.dec
 	all := uint(1) << len(dec.usable)
 	var swapped, wrong []uint // suspect sets of internal blocks; bit i stands for dec.usable[i]
 

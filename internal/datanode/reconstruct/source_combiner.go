@@ -21,7 +21,7 @@ import (
 // Each input reads ahead in its own goroutine, so throughput is that of the slowest disk or link.
 // Memory is limited to readAhead pieces per input. Only one goroutine may call nextPiece.
 type sourceCombiner struct {
-	m       *Reconstructor
+	re      *Reconstructor
 	ctx     context.Context
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
@@ -79,7 +79,7 @@ func (re *Reconstructor) newSourceCombiner(
 	opt readOptions,
 ) *sourceCombiner {
 	c := &sourceCombiner{
-		m:       re,
+		re:      re,
 		opt:     opt,
 		sources: sources,
 		at:      off,
@@ -105,7 +105,7 @@ func (re *Reconstructor) newSourceCombiner(
 
 func (c *sourceCombiner) startDirectReads(sources []protocol.BlockSource) {
 	for _, src := range sources {
-		in := newSourceReader(c.m, src, c.at, c.end, c.piece, &c.opt)
+		in := newSourceReader(c.re, src, c.at, c.end, c.piece, &c.opt)
 		in.wantCRC = c.opt.verifyCRC && in.readsWholeBlock()
 		if in.wantCRC && c.opt.verifyDigest {
 			in.hash = sha256.New()
@@ -191,8 +191,8 @@ func (c *sourceCombiner) fallBackToDirectReads(in *sourceReader) bool {
 		return false
 	}
 
-	c.m.counters.BrokenChains.Add(1)
-	c.m.cfg.Log.Info("reconstruction chain failed",
+	c.re.counters.BrokenChains.Add(1)
+	c.re.cfg.Log.Info("reconstruction chain failed",
 		"from", in.chain[0].Block.String(), "links", len(in.chain), "at", c.at, "err", in.err)
 	in.end, in.err = c.at, nil // read nothing more from the failed chain of DataNodes
 	c.startDirectReads(in.chain)

@@ -47,7 +47,7 @@ const (
 // sourceReader prefetches and verifies a range of one input block of a parity encoding or
 // reconstruction. If a replica fails, it continues with the next replica.
 type sourceReader struct {
-	m   *Reconstructor
+	re  *Reconstructor
 	src protocol.BlockSource
 	opt *readOptions
 	// start is the block offset at which reading began.
@@ -80,7 +80,7 @@ func newSourceReader(
 ) *sourceReader {
 	end = max(0, min(end, src.Block.Length))
 	in := &sourceReader{
-		m:      re,
+		re:     re,
 		src:    src,
 		opt:    opt,
 		end:    end,
@@ -132,7 +132,7 @@ func (in *sourceReader) run(ctx context.Context) {
 		mismatch := &checksumMismatchError{source: in.src.Block.ID, location: -1, got: in.crc, want: in.src.CRC}
 		if len(in.usedLocations) == 1 {
 			mismatch.location = in.usedLocations[0]
-			in.m.reportCorruptReplica(in.src.Block, &in.src.Targets[mismatch.location], mismatch)
+			in.re.reportCorruptReplica(in.src.Block, &in.src.Targets[mismatch.location], mismatch)
 		}
 		in.err = mismatch
 	}
@@ -170,10 +170,10 @@ func (in *sourceReader) readWithRetry(ctx context.Context) error {
 			}
 
 			isReportable := in.opt.reportCorrupt && dfs.Is(err, dfs.Corrupt) &&
-				location.Node.UUID != in.m.node.ID().UUID
+				location.Node.UUID != in.re.node.ID().UUID
 			if isReportable && !slices.Contains(reported, i) {
 				reported = append(reported, i)
-				in.m.reportCorruptReplica(in.src.Block, location, err)
+				in.re.reportCorruptReplica(in.src.Block, location, err)
 			}
 			errs = append(errs, fmt.Errorf("datanode: %v of %s: %w", in.src.Block, location.Node.UUID, err))
 		}
@@ -187,7 +187,7 @@ func (in *sourceReader) readWithRetry(ctx context.Context) error {
 // locationsLocalFirst returns the indexes of the source block's replica locations, with this
 // DataNode first.
 func (in *sourceReader) locationsLocalFirst() (order []int) {
-	self := in.m.node.ID().UUID
+	self := in.re.node.ID().UUID
 	for i := range in.src.Targets {
 		if in.src.Targets[i].Node.UUID == self {
 			order = append([]int{i}, order...)
@@ -279,7 +279,7 @@ func (in *sourceReader) open(ctx context.Context, location *protocol.Target) (re
 	if in.chain != nil {
 		return in.openChain(ctx)
 	}
-	if location.Node.UUID == in.m.node.ID().UUID {
+	if location.Node.UUID == in.re.node.ID().UUID {
 		return in.openLocal(ctx)
 	}
 	return in.openRemote(ctx, location)
@@ -287,13 +287,13 @@ func (in *sourceReader) open(ctx context.Context, location *protocol.Target) (re
 
 func (in *sourceReader) openLocal(ctx context.Context) (replicaStream, error) {
 	b := in.src.Block
-	replica, err := in.m.store.Lookup(b.ID)
+	replica, err := in.re.store.Lookup(b.ID)
 	if err != nil || replica.State != dfs.ReplicaFinalized || replica.Block != b {
 		return nil, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v of %d bytes", b, b.Length)
 	}
 
 	opt := blockstore.ReadOptions{Block: b, Offset: in.at, Length: in.end - in.at, Verify: true}
-	r, err := in.m.store.OpenReader(ctx, opt)
+	r, err := in.re.store.OpenReader(ctx, opt)
 	if err != nil {
 		return nil, err
 	}
@@ -304,7 +304,7 @@ func (in *sourceReader) openLocal(ctx context.Context) (replicaStream, error) {
 		r:         r,
 		chunk:     chunkSize,
 		skip:      int(in.at - r.StartOffset()),
-		bytesRead: &in.m.counters.LocalBytes,
+		bytesRead: &in.re.counters.LocalBytes,
 	}
 	if typ == dfs.ChecksumCRC32C {
 		stream.composer = raid.CRC32C.NewCRCComposer(int64(chunkSize), 0)
@@ -392,7 +392,7 @@ func (l *localStream) close(bool) { _ = l.r.Close() } // closing a read-only rep
 func (in *sourceReader) openRemote(ctx context.Context, location *protocol.Target) (replicaStream, error) {
 	start := func(conn *datatransfer.Conn) (*datatransfer.BlockReader, error) {
 		return conn.StartRead(&datatransfer.ReadRequest{
-			Block:  in.m.blockRefWithReadToken(in.src.Block, in.opt.tokens),
+			Block:  in.re.blockRefWithReadToken(in.src.Block, in.opt.tokens),
 			Client: in.opt.client,
 			Offset: in.at,
 			Length: in.end - in.at,
@@ -407,13 +407,13 @@ func (in *sourceReader) openStream(
 	location *protocol.Target,
 	start func(*datatransfer.Conn) (*datatransfer.BlockReader, error),
 ) (replicaStream, error) {
-	timeout := cmp.Or(in.opt.timeout, min(in.m.cfg.ReadTimeout, in.m.cfg.DialTimeout))
-	nc, err := in.m.dial(ctx, location, timeout)
+	timeout := cmp.Or(in.opt.timeout, min(in.re.cfg.ReadTimeout, in.re.cfg.DialTimeout))
+	nc, err := in.re.dial(ctx, location, timeout)
 	if err != nil {
 		return nil, err
 	}
 
-	stream := &remoteStream{m: in.m, c: datatransfer.NewConn(nc), timeout: timeout}
+	stream := &remoteStream{re: in.re, c: datatransfer.NewConn(nc), timeout: timeout}
 	// Closing the connection interrupts a blocked read.
 	stream.stop = context.AfterFunc(ctx, func() { _ = nc.Close() })
 	if err := nc.SetDeadline(time.Now().Add(stream.timeout)); err != nil {
@@ -431,7 +431,7 @@ func (in *sourceReader) openStream(
 
 // remoteStream reads a replica from another DataNode.
 type remoteStream struct {
-	m       *Reconstructor
+	re      *Reconstructor
 	c       *datatransfer.Conn
 	br      *datatransfer.BlockReader
 	rest    []byte
@@ -452,7 +452,7 @@ func (r *remoteStream) fill(p []byte) error {
 			if r.rest, err = r.br.Next(); err != nil {
 				return r.handleReadError(err)
 			}
-			r.m.counters.RemoteBytes.Add(int64(len(r.rest)))
+			r.re.counters.RemoteBytes.Add(int64(len(r.rest)))
 		}
 		n := copy(p, r.rest)
 		r.rest, p = r.rest[n:], p[n:]
@@ -484,7 +484,7 @@ func (r *remoteStream) close(complete bool) {
 	}
 	r.stop()
 	r.c.ReleaseBuffer()
-	r.m.node.CloseConn(r.c.Net)
+	r.re.node.CloseConn(r.c.Net)
 }
 
 // reportCorruptReplica reports a corrupt replica, local or remote, to the NameNodes.
