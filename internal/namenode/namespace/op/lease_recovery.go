@@ -39,12 +39,14 @@ func (b *BeginRecovery) encodeOrDecodeFields(c *Coder) {
 
 func (a *AcceptLength) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &a.Block)
+
 	if c.Decoding {
 		a.Recovery = 0
 	}
 	if a.Recovery != 0 || c.Version == recoveryVersion {
 		EncodeOrDecodeUint(c, &a.Recovery)
 	}
+
 	if c.Decoding && c.Version != RecordVersion(a) {
 		c.MarkInputInvalid()
 	}
@@ -62,34 +64,35 @@ func choosePipelineVersion(p []blockrecovery.Member) uint8 {
 }
 
 // EncodeOrDecodePipeline encodes or decodes the members of a write pipeline.
-func EncodeOrDecodePipeline(c *Coder, p *[]blockrecovery.Member) {
-	n := c.EncodeOrDecodeArrayLen(len(*p))
+func EncodeOrDecodePipeline(c *Coder, members *[]blockrecovery.Member) {
+	n := c.EncodeOrDecodeArrayLen(len(*members))
 	if c.Decoding {
-		*p = slices.Grow([]blockrecovery.Member(nil), min(n, 16)) // n may be corrupt
+		*members = slices.Grow([]blockrecovery.Member(nil), min(n, 16)) // n may be corrupt
 	}
+
 	for i := 0; i < n && !c.Failed; i++ {
 		if c.Decoding {
-			*p = append(*p, blockrecovery.Member{})
+			*members = append(*members, blockrecovery.Member{})
 		}
-		m := &(*p)[i]
-		hasIncarnation := c.EncodeOrDecodeLenWithOptional(3, m.Incarnation != 0)
-		c.String(&m.Node)
-		c.String(&m.Storage)
-		c.String(&m.Addr)
+		member := &(*members)[i]
+		hasIncarnation := c.EncodeOrDecodeLenWithOptional(3, member.Incarnation != 0)
+		c.String(&member.Node)
+		c.String(&member.Storage)
+		c.String(&member.Addr)
 		if hasIncarnation {
-			EncodeOrDecodeUint(c, &m.Incarnation)
+			EncodeOrDecodeUint(c, &member.Incarnation)
 		}
 	}
 }
 
-// encodeOrDecodeOptionalPipeline encodes or decodes the last field p of o, which its records have
-// from the given version on.
-func encodeOrDecodeOptionalPipeline(c *Coder, o Op, p *[]blockrecovery.Member, since uint8) {
+// encodeOrDecodeOptionalPipeline encodes or decodes the last field of o, a pipeline that its
+// records have from the given version on.
+func encodeOrDecodeOptionalPipeline(c *Coder, o Op, pipeline *[]blockrecovery.Member, since uint8) {
 	if c.Decoding {
-		*p = nil
+		*pipeline = nil
 	}
-	if len(*p) > 0 || c.Version >= since {
-		EncodeOrDecodePipeline(c, p)
+	if len(*pipeline) > 0 || c.Version >= since {
+		EncodeOrDecodePipeline(c, pipeline)
 	}
 	if c.Decoding && c.Version != RecordVersion(o) {
 		c.MarkInputInvalid()

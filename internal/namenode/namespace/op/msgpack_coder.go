@@ -100,45 +100,49 @@ func appendInt(b []byte, v int64) []byte {
 }
 
 // readInteger decodes any integer, and returns its 64 bits and its sign.
-func (c *Coder) readInteger() (v uint64, negative bool) {
+func (c *Coder) readInteger() (value uint64, negative bool) {
 	if c.pos == len(c.Data) {
 		c.MarkInputInvalid()
 		return 0, false
 	}
-	t := c.Data[c.pos]
+
+	typeByte := c.Data[c.pos]
 	c.pos++
 	switch {
-	case t < 0x80:
-		return uint64(t), false
-	case t >= 0xe0:
-		return uint64(int64(int8(t))), true
-	case t < 0xcc || t > 0xd3:
+	case typeByte < 0x80:
+		return uint64(typeByte), false
+	case typeByte >= 0xe0:
+		return uint64(int64(int8(typeByte))), true
+	case typeByte < 0xcc || typeByte > 0xd3:
 		c.MarkInputInvalid()
 		return 0, false
 	}
-	p := c.readBytes(1 << (t & 3)) // the type byte's low two bits select a width of 1, 2, 4 or 8 bytes
-	if p == nil {
+
+	// The type byte's low two bits select a width of 1, 2, 4 or 8 bytes.
+	payload := c.readBytes(1 << (typeByte & 3))
+	if payload == nil {
 		return 0, false
 	}
-	switch t {
+
+	switch typeByte {
 	case 0xcc:
-		v = uint64(p[0])
+		value = uint64(payload[0])
 	case 0xcd:
-		v = uint64(binary.BigEndian.Uint16(p))
+		value = uint64(binary.BigEndian.Uint16(payload))
 	case 0xce:
-		v = uint64(binary.BigEndian.Uint32(p))
+		value = uint64(binary.BigEndian.Uint32(payload))
 	case 0xcf:
-		v = binary.BigEndian.Uint64(p)
+		value = binary.BigEndian.Uint64(payload)
 	case 0xd0:
-		v = uint64(int64(int8(p[0])))
+		value = uint64(int64(int8(payload[0])))
 	case 0xd1:
-		v = uint64(int64(int16(binary.BigEndian.Uint16(p))))
+		value = uint64(int64(int16(binary.BigEndian.Uint16(payload))))
 	case 0xd2:
-		v = uint64(int64(int32(binary.BigEndian.Uint32(p))))
+		value = uint64(int64(int32(binary.BigEndian.Uint32(payload))))
 	case 0xd3:
-		v = binary.BigEndian.Uint64(p)
+		value = binary.BigEndian.Uint64(payload)
 	}
-	return v, t >= 0xd0 && int64(v) < 0
+	return value, typeByte >= 0xd0 && int64(value) < 0
 }
 
 // EncodeOrDecodeUint encodes or decodes *p. A decoded value that overflows T sets c.Failed.
@@ -147,6 +151,7 @@ func EncodeOrDecodeUint[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *Coder, p *T) 
 		c.Data = appendUint(c.Data, uint64(*p))
 		return
 	}
+
 	v, negative := c.readInteger()
 	if negative || uint64(T(v)) != v {
 		c.MarkInputInvalid()
@@ -161,6 +166,7 @@ func EncodeOrDecodeInt[T ~int32 | ~int64](c *Coder, p *T) {
 		c.Data = appendInt(c.Data, int64(*p))
 		return
 	}
+
 	v, negative := c.readInteger()
 	if !negative && v > math.MaxInt64 || int64(T(int64(v))) != int64(v) {
 		c.MarkInputInvalid()
@@ -172,17 +178,18 @@ func EncodeOrDecodeInt[T ~int32 | ~int64](c *Coder, p *T) {
 // EncodeOrDecodeBool encodes or decodes a boolean.
 func (c *Coder) EncodeOrDecodeBool(p *bool) {
 	if !c.Decoding {
-		t := byte(0xc2)
+		typeByte := byte(0xc2)
 		if *p {
-			t = 0xc3
+			typeByte = 0xc3
 		}
-		c.Data = append(c.Data, t)
+		c.Data = append(c.Data, typeByte)
 		return
 	}
-	switch t := c.readBytes(1); {
-	case t == nil:
-	case t[0] == 0xc2 || t[0] == 0xc3:
-		*p = t[0] == 0xc3
+
+	switch typeByte := c.readBytes(1); {
+	case typeByte == nil:
+	case typeByte[0] == 0xc2 || typeByte[0] == 0xc3:
+		*p = typeByte[0] == 0xc3
 	default:
 		c.MarkInputInvalid()
 	}
@@ -194,14 +201,14 @@ func (c *Coder) readStringOrBinaryLength(firstTypeByte byte, typeByte byte) int 
 		c.MarkInputInvalid()
 		return 0
 	}
-	p := c.readBytes(1 << (typeByte - firstTypeByte))
-	switch len(p) {
+	length := c.readBytes(1 << (typeByte - firstTypeByte))
+	switch len(length) {
 	case 1:
-		return int(p[0])
+		return int(length[0])
 	case 2:
-		return int(binary.BigEndian.Uint16(p))
+		return int(binary.BigEndian.Uint16(length))
 	case 4:
-		return int(binary.BigEndian.Uint32(p))
+		return int(binary.BigEndian.Uint32(length))
 	}
 	return 0
 }
@@ -237,14 +244,14 @@ func (c *Coder) String(p *string) {
 
 // readRawString decodes a fixstr, str8, str16 or str32 and returns its bytes.
 func (c *Coder) readRawString() []byte {
-	t := c.readBytes(1)
-	if t == nil {
+	typeByte := c.readBytes(1)
+	if typeByte == nil {
 		return nil
 	}
-	if t[0]&0xe0 == 0xa0 {
-		return c.readBytes(int(t[0] & 0x1f))
+	if typeByte[0]&0xe0 == 0xa0 {
+		return c.readBytes(int(typeByte[0] & 0x1f))
 	}
-	return c.readBytes(c.readStringOrBinaryLength(0xd9, t[0]))
+	return c.readBytes(c.readStringOrBinaryLength(0xd9, typeByte[0]))
 }
 
 // EncodeOrDecodeBytes encodes or decodes a byte slice. A nil slice is encoded as MessagePack nil.
@@ -257,15 +264,16 @@ func (c *Coder) EncodeOrDecodeBytes(p *[]byte) {
 		c.Data = append(appendStringOrBinaryLength(c.Data, 0xc4, len(*p)), *p...)
 		return
 	}
-	t := c.readBytes(1)
-	if t == nil {
+
+	typeByte := c.readBytes(1)
+	if typeByte == nil {
 		return
 	}
-	if t[0] == 0xc0 {
+	if typeByte[0] == 0xc0 {
 		*p = nil
 		return
 	}
-	*p = c.readBytes(c.readStringOrBinaryLength(0xc4, t[0]))
+	*p = c.readBytes(c.readStringOrBinaryLength(0xc4, typeByte[0]))
 }
 
 // EncodeOrDecodeArrayLen encodes or decodes an array's length and returns it. A decoded length
@@ -282,19 +290,23 @@ func (c *Coder) EncodeOrDecodeArrayLen(n int) int {
 		}
 		return n
 	}
-	t := c.readBytes(1)
-	if t == nil {
+
+	typeByte := c.readBytes(1)
+	if typeByte == nil {
 		return 0
 	}
 	switch {
-	case t[0]&0xf0 == 0x90:
-		n = int(t[0] & 0x0f)
-	case t[0] == 0xdc || t[0] == 0xdd:
-		n = c.readStringOrBinaryLength(0xdb, t[0])
+	case typeByte[0]&0xf0 == 0x90:
+		n = int(typeByte[0] & 0x0f)
+	case typeByte[0] == 0xdc || typeByte[0] == 0xdd:
+		// The lengths of array16 and array32 have the form of those of str16 and str32. There is
+		// no array8, whose type byte would be 0xdb.
+		n = c.readStringOrBinaryLength(0xdb, typeByte[0])
 	default:
 		c.MarkInputInvalid()
 		return 0
 	}
+
 	if n > c.Remaining() {
 		c.MarkInputInvalid()
 		return 0

@@ -6,46 +6,49 @@ import (
 )
 
 // EncodeOrDecodeACL encodes or decodes an ACL as an array of (type, scope, permission, name).
-func EncodeOrDecodeACL(c *Coder, p *[]dfs.ACLEntry) {
-	n := c.EncodeOrDecodeArrayLen(len(*p))
+func EncodeOrDecodeACL(c *Coder, acl *[]dfs.ACLEntry) {
+	n := c.EncodeOrDecodeArrayLen(len(*acl))
 	if c.Decoding {
-		*p = (*p)[:0]
+		*acl = (*acl)[:0]
 	}
+
 	for i := 0; i < n && !c.Failed; i++ {
 		if c.Decoding {
-			*p = append(*p, dfs.ACLEntry{})
+			*acl = append(*acl, dfs.ACLEntry{})
 		}
-		e := &(*p)[i]
+		entry := &(*acl)[i]
 		c.EncodeOrExpectArrayLen(4)
-		EncodeOrDecodeUint(c, &e.Type)
-		EncodeOrDecodeUint(c, &e.Scope)
-		EncodeOrDecodeUint(c, &e.Perm)
-		c.String(&e.Name)
+		EncodeOrDecodeUint(c, &entry.Type)
+		EncodeOrDecodeUint(c, &entry.Scope)
+		EncodeOrDecodeUint(c, &entry.Perm)
+		c.String(&entry.Name)
 	}
 }
 
 // EncodeOrDecodeDataBlocks encodes or decodes a parity group's data blocks as an array of (block,
 // CRC, checksum type, bytes per checksum, deleted flag, optional content hash).
-func EncodeOrDecodeDataBlocks(c *Coder, p *[]protocol.ParityMember) {
-	n := c.EncodeOrDecodeArrayLen(len(*p))
+func EncodeOrDecodeDataBlocks(c *Coder, members *[]protocol.ParityMember) {
+	n := c.EncodeOrDecodeArrayLen(len(*members))
 	if c.Decoding {
-		*p = (*p)[:0]
+		*members = (*members)[:0]
 	}
+
 	for i := 0; i < n && !c.Failed; i++ {
 		if c.Decoding {
-			*p = append(*p, protocol.ParityMember{})
+			*members = append(*members, protocol.ParityMember{})
 		}
-		m := &(*p)[i]
-		hasDigest := c.EncodeOrDecodeLenWithOptional(5, !m.Digest.IsZero())
-		c.EncodeOrDecodeBlock(&m.Block)
-		EncodeOrDecodeUint(c, &m.CRC)
-		EncodeOrDecodeUint(c, &m.Checksum)
-		per := int64(m.BytesPer)
-		EncodeOrDecodeInt(c, &per)
-		m.BytesPer = int(per)
-		c.EncodeOrDecodeBool(&m.Departed)
+
+		member := &(*members)[i]
+		hasDigest := c.EncodeOrDecodeLenWithOptional(5, !member.Digest.IsZero())
+		c.EncodeOrDecodeBlock(&member.Block)
+		EncodeOrDecodeUint(c, &member.CRC)
+		EncodeOrDecodeUint(c, &member.Checksum)
+		bytesPerChecksum := int64(member.BytesPer)
+		EncodeOrDecodeInt(c, &bytesPerChecksum)
+		member.BytesPer = int(bytesPerChecksum)
+		c.EncodeOrDecodeBool(&member.Departed)
 		if hasDigest {
-			c.EncodeOrDecodeBlockDigest(&m.Digest)
+			c.EncodeOrDecodeBlockDigest(&member.Digest)
 		}
 	}
 }
@@ -81,20 +84,21 @@ func (c *Coder) EncodeOrDecodeBlockDigest(p *protocol.BlockDigest) {
 
 // EncodeOrDecodeXAttrs encodes or decodes extended attributes as an array of (namespace, name,
 // value).
-func EncodeOrDecodeXAttrs(c *Coder, p *[]dfs.XAttr) {
-	n := c.EncodeOrDecodeArrayLen(len(*p))
+func EncodeOrDecodeXAttrs(c *Coder, attrs *[]dfs.XAttr) {
+	n := c.EncodeOrDecodeArrayLen(len(*attrs))
 	if c.Decoding {
-		*p = nil
+		*attrs = nil
 	}
+
 	for i := 0; i < n && !c.Failed; i++ {
 		if c.Decoding {
-			*p = append(*p, dfs.XAttr{})
+			*attrs = append(*attrs, dfs.XAttr{})
 		}
-		x := &(*p)[i]
+		attr := &(*attrs)[i]
 		c.EncodeOrExpectArrayLen(3)
-		EncodeOrDecodeUint(c, &x.Space)
-		c.String(&x.Name)
-		c.EncodeOrDecodeBytes(&x.Value)
+		EncodeOrDecodeUint(c, &attr.Space)
+		c.String(&attr.Name)
+		c.EncodeOrDecodeBytes(&attr.Value)
 	}
 }
 
@@ -132,6 +136,7 @@ func (c *Coder) EncodeOrDecodeBlock(p *dfs.Block) {
 		}
 		return
 	}
+
 	c.EncodeOrExpectArrayLen(3)
 	EncodeOrDecodeUint(c, &p.ID)
 	EncodeOrDecodeUint(c, &p.GenStamp)
@@ -147,6 +152,7 @@ func (c *Coder) EncodeOrDecodeCallID(p *protocol.CallID) {
 		}
 		return
 	}
+
 	c.EncodeOrExpectArrayLen(2)
 	client := p.Client[:]
 	c.EncodeOrDecodeBytes(&client)

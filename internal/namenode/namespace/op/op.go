@@ -73,7 +73,8 @@ type Create struct {
 	// Existing is the file that the caller expects to overwrite, or 0. If another file has the name
 	// by now, the op fails with dfs.Conflict.
 	Existing dfs.InodeID
-	// Key is the file's encryption info (protocol.FileKeyXAttr), if it is created in an encryption zone.
+	// Key is the file's encryption info (protocol.FileKeyXAttr), if the file is created in an
+	// encryption zone.
 	Key []byte `json:",omitempty" xml:",omitempty"`
 }
 
@@ -265,7 +266,8 @@ type Truncate struct {
 	Length  int64
 	Holder  string
 	Machine string
-	// Pipeline lists the DataNodes that have the block to shorten. Only pipelineVersion has this field.
+	// Pipeline lists the DataNodes that have the block to shorten. Only pipelineVersion has this
+	// field.
 	Pipeline []blockrecovery.Member
 }
 
@@ -338,7 +340,7 @@ type SetACL struct {
 const (
 	XAttrCreate                = dfs.XAttrCreate
 	XAttrReplace               = dfs.XAttrReplace
-	XAttrStriped         uint8 = 16  // the attribute names an erasure coding policy, which is marked as in use
+	XAttrStriped         uint8 = 16  // the attribute names an EC policy, which is marked as in use
 	XAttrRequireEmptyDir uint8 = 32  // the new encryption zone's directory must be empty
 	XAttrZone            uint8 = 64  // the attribute is protocol.ZoneXAttr and creates an encryption zone
 	XAttrRemove          uint8 = 128 // remove the extended attribute instead of setting it
@@ -368,8 +370,8 @@ type ReassignLease struct {
 }
 
 // CommitSync ends the recovery of an open file's last block, as in HDFS's
-// commitBlockSynchronization. Block, as of the start of the recovery, gets GenStamp and Length, or is
-// dropped if Remove is set. Close also closes the file. The result is a *BlockChange.
+// commitBlockSynchronization. Block, as of the start of the recovery, gets GenStamp and Length, or
+// is dropped if Remove is set. Close also closes the file. The result is a *BlockChange.
 //
 // The primary DataNode retries this call until it gets a response, so it succeeds for a recovery
 // that has already ended.
@@ -432,9 +434,9 @@ type Cluster struct {
 }
 
 // BeginEpoch is the op that a NameNode writes at every startup, before it issues any ID. It
-// advances the next block ID and generation stamp to at least Block and GenStamp. This skips any IDs
-// that were issued by edits lost from the end of the log. Number must exceed that of the previous
-// BeginEpoch. The result is nil.
+// advances the next block ID and generation stamp to at least Block and GenStamp. This skips any
+// IDs that were issued by edits lost from the end of the log. Number must exceed that of the
+// previous BeginEpoch. The result is nil.
 type BeginEpoch struct {
 	Head
 	Number   uint64

@@ -22,6 +22,7 @@ func (d *Decoder) Decode(rec []byte) (Op, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	op := d.emptyOpOfKind(kind)
 	if err := decodeOpFields(c, op); err != nil {
 		return nil, err

@@ -107,20 +107,45 @@ func RecordVersion(op Op) uint8 {
 // opFieldCounts holds the number of fields of each op kind, excluding the header. A record with a
 // different count is rejected, so older software never misreads a newer, longer record.
 var opFieldCounts = [KindCount]int{
-	KindMkdirs: 7, KindCreate: 15, KindAddBlock: 3, KindAbandonBlock: 3, KindUpdateBlocks: 5,
-	KindClose: 3, KindAppend: 4, KindDelete: 6, KindRename: 9, KindConcat: 2, KindTruncate: 4,
-	KindSetAttr: 12, KindSetACL: 3, KindSetXAttr: 5, KindNextStamp: 0, KindReassignLease: 3,
-	KindCommitSync: 5, KindDirSnapshot: 5, KindParityGroup: 6, KindEpoch: 3, KindCluster: 2, KindRecall: 6,
-	KindECPolicy: ECPolicyFieldCount, KindUpgrade: 3, KindReserveBlocks: 1, KindCreateClosed: 17,
-	KindBeginRecovery: 2, KindAcceptLength: 1,
+	KindMkdirs:        7,
+	KindCreate:        15,
+	KindAddBlock:      3,
+	KindAbandonBlock:  3,
+	KindUpdateBlocks:  5,
+	KindClose:         3,
+	KindAppend:        4,
+	KindDelete:        6,
+	KindRename:        9,
+	KindConcat:        2,
+	KindTruncate:      4,
+	KindSetAttr:       12,
+	KindSetACL:        3,
+	KindSetXAttr:      5,
+	KindNextStamp:     0,
+	KindReassignLease: 3,
+	KindCommitSync:    5,
+	KindDirSnapshot:   5,
+	KindParityGroup:   6,
+	KindEpoch:         3,
+	KindCluster:       2,
+	KindRecall:        6,
+	KindECPolicy:      ECPolicyFieldCount,
+	KindUpgrade:       3,
+	KindReserveBlocks: 1,
+	KindCreateClosed:  17,
+	KindBeginRecovery: 2,
+	KindAcceptLength:  1,
 }
 
 // recordFieldCount returns the number of fields after the header for a kind and version.
 func recordFieldCount(kind Kind, version uint8) int {
 	switch {
-	case kind == KindCreate && version >= zoneVersion, kind == KindParityGroup && version == digestVersion,
-		(kind == KindAddBlock || kind == KindUpdateBlocks || kind == KindAppend || kind == KindTruncate) && version >= pipelineVersion,
-		kind == KindRename && version == trashVersion, kind == KindAcceptLength && version == recoveryVersion:
+	case kind == KindCreate && version >= zoneVersion,
+		kind == KindParityGroup && version == digestVersion,
+		(kind == KindAddBlock || kind == KindUpdateBlocks || kind == KindAppend || kind == KindTruncate) &&
+			version >= pipelineVersion,
+		kind == KindRename && version == trashVersion,
+		kind == KindAcceptLength && version == recoveryVersion:
 		return opFieldCounts[kind] + 1
 	case kind == KindCommitSync && version == recoveryVersion:
 		return opFieldCounts[kind] + 2
@@ -155,6 +180,7 @@ func Decode(rec []byte) (Op, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	op := New(kind)
 	if err := decodeOpFields(&c, op); err != nil {
 		return nil, err
@@ -229,10 +255,11 @@ func New(kind Kind) Op {
 // is unknown. Replay must then stop, because skipping the record would apply all later edits to the
 // wrong state.
 func decodeKindAndVersion(c *Coder) (Kind, error) {
-	n := c.EncodeOrDecodeArrayLen(0)
+	fieldCount := c.EncodeOrDecodeArrayLen(0)
 	var kind Kind
 	EncodeOrDecodeUint(c, &kind)
 	EncodeOrDecodeUint(c, &c.Version)
+
 	switch {
 	case c.Failed:
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: record has no valid op header")
@@ -242,8 +269,9 @@ func decodeKindAndVersion(c *Coder) (Kind, error) {
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: op %s is not supported by this version", kind)
 	case RecordLevel(kind, c.Version) == 0:
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: unsupported version %d of op %s", c.Version, kind)
-	case n != headFieldCount+recordFieldCount(kind, c.Version):
-		return 0, dfs.Errorf(dfs.Corrupt, "namespace: op %s has %d fields, want %d", kind, n, headFieldCount+recordFieldCount(kind, c.Version))
+	case fieldCount != headFieldCount+recordFieldCount(kind, c.Version):
+		return 0, dfs.Errorf(dfs.Corrupt, "namespace: op %s has %d fields, want %d",
+			kind, fieldCount, headFieldCount+recordFieldCount(kind, c.Version))
 	}
 	return kind, nil
 }
@@ -363,6 +391,7 @@ func (r *Rename) encodeOrDecodeFields(c *Coder) {
 	c.EncodeOrDecodeBool(&r.Legacy)
 	c.EncodeOrDecodeBool(&r.Overwrite)
 	c.EncodeOrDecodeBool(&r.ToTrash)
+
 	if c.Decoding {
 		r.Epoch = 0
 	}
@@ -400,6 +429,7 @@ func (a *SetAttr) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeInt(c, &a.NSQuota)
 	EncodeOrDecodeInt(c, &a.DSQuota)
 	EncodeOrDecodeUint(c, &a.QuotaType)
+
 	// The record version must be the one that Encode chooses for this attribute mask. Otherwise one
 	// op would have two encodings, or older software could silently ignore a quota.
 	if c.Decoding && c.Version != RecordVersion(a) {
@@ -438,12 +468,16 @@ func (s *CommitSync) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeInt(c, &s.Length)
 	c.EncodeOrDecodeBool(&s.Close)
 	c.EncodeOrDecodeBool(&s.Remove)
+
 	if c.Decoding {
-		s.Recovery, s.Unproven, s.Awaited = 0, false, nil
+		s.Recovery = 0
+		s.Unproven = false
+		s.Awaited = nil
 	}
 	if s.Recovery == 0 && c.Version < recoveryVersion {
 		return
 	}
+
 	EncodeOrDecodeUint(c, &s.Recovery)
 	c.EncodeOrDecodeBool(&s.Unproven)
 	encodeOrDecodeOptionalPipeline(c, s, &s.Awaited, awaitedVersion)
@@ -456,6 +490,7 @@ func (g *ParityGroup) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &g.Data)
 	EncodeOrDecodeUint(c, &g.Replaces)
 	EncodeOrDecodeDataBlocks(c, &g.Members)
+
 	if c.Decoding {
 		g.Digest = protocol.BlockDigest{}
 	}

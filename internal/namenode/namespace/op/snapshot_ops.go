@@ -75,8 +75,9 @@ type Recall struct {
 
 // PreviousQuotas holds a directory's quotas before a change, with -1 for none.
 type PreviousQuotas struct {
-	Inode  uint64
-	Limits [2 + len(dfs.TypeSpace{})]int64 // quota limits: namespace, space, then one for each storage type
+	Inode uint64
+	// Limits holds the namespace quota, the space quota, and then one quota for each storage type.
+	Limits [2 + len(dfs.TypeSpace{})]int64
 }
 
 // VersionRecord is an earlier state of an inode, saved for snapshots. Its Until field is the number
@@ -116,8 +117,8 @@ func (s *DirSnapshot) encodeOrDecodeFields(c *Coder) {
 // EncodeOrDecode encodes or decodes the directory's ID and quota limits.
 func (q *PreviousQuotas) EncodeOrDecode(c *Coder) {
 	EncodeOrDecodeUint(c, &q.Inode)
-	for k := range q.Limits {
-		EncodeOrDecodeInt(c, &q.Limits[k])
+	for i := range q.Limits {
+		EncodeOrDecodeInt(c, &q.Limits[i])
 	}
 }
 
@@ -129,6 +130,7 @@ func (r *Recall) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeInt(c, &r.When)
 	EncodeOrDecodeUint(c, &r.Next)
 	EncodeOrDecodeUint(c, &r.Until)
+
 	n := c.EncodeOrDecodeArrayLen(len(r.Versions))
 	if c.Decoding {
 		r.Versions = make([]VersionRecord, n)
@@ -137,6 +139,7 @@ func (r *Recall) encodeOrDecodeFields(c *Coder) {
 		c.EncodeOrExpectArrayLen(18)
 		r.Versions[i].EncodeOrDecode(c)
 	}
+
 	n = c.EncodeOrDecodeArrayLen(len(r.Quotas))
 	if c.Decoding {
 		r.Quotas = make([]PreviousQuotas, n)
@@ -166,6 +169,7 @@ func (r *VersionRecord) EncodeOrDecode(c *Coder) {
 	EncodeOrDecodeUint(c, &r.Children)
 	EncodeOrDecodeACL(c, &r.ACL)
 	EncodeOrDecodeXAttrs(c, &r.XAttrs)
+
 	n := c.EncodeOrDecodeArrayLen(len(r.Blocks))
 	if c.Decoding {
 		r.Blocks = make([]uint64, n)
