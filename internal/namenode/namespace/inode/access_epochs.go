@@ -64,7 +64,8 @@ func (r *AccessEpochRecord) EncodeOrDecode(c *op.Coder) {
 }
 
 func (tr *Tree) loadAccessEpoch(r *AccessEpochRecord) error {
-	if i := tr.byID.Get(r.Inode); i == 0 || !tr.inodes.At(i).IsDir() || r.Epoch > tr.counters.AccessEpoch {
+	slot := tr.byID.Get(r.Inode)
+	if slot == 0 || !tr.inodes.At(slot).IsDir() || r.Epoch > tr.counters.AccessEpoch {
 		return CorruptImageError("invalid access epoch %d of inode %d", r.Epoch, r.Inode)
 	}
 	tr.features.accessEpochs.Set(r.Inode, r.Epoch)

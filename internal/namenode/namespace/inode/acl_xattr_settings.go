@@ -11,17 +11,18 @@ import (
 
 // PutXAttrs replaces an inode's extended attributes and updates the namespace digest.
 func (e Editor) PutXAttrs(list []dfs.XAttr) {
-	s, i := e.tree, e.slot
-	in := s.inodes.mutableInode(i)
-	if old, ok := s.features.xattrs.Get(in.id); ok {
-		s.sum.Sub(hashACLOrXAttrsOfInode(tagXAttr, in.id, HashXAttrs(old)))
-		s.features.xattrs.Delete(in.id)
+	tr, slot := e.tree, e.slot
+	in := tr.inodes.mutableInode(slot)
+	if old, ok := tr.features.xattrs.Get(in.id); ok {
+		tr.sum.Sub(hashACLOrXAttrsOfInode(tagXAttr, in.id, HashXAttrs(old)))
+		tr.features.xattrs.Delete(in.id)
 	}
+
 	in.setFlag(FlagXAttr, len(list) > 0)
-	s.forgetAncestry(i)
+	tr.forgetAncestry(slot)
 	if len(list) > 0 {
-		s.features.xattrs.Set(in.id, list)
-		s.sum.Add(hashACLOrXAttrsOfInode(tagXAttr, in.id, HashXAttrs(list)))
+		tr.features.xattrs.Set(in.id, list)
+		tr.sum.Add(hashACLOrXAttrsOfInode(tagXAttr, in.id, HashXAttrs(list)))
 	}
 }
 
@@ -30,20 +31,22 @@ func (tr *Tree) dropACLXAttrsAndQuotas(in *Inode) {
 	if in.group&(FlagACL|FlagXAttr|FlagQuota|flagTypeQuota) == 0 && !in.HasFlag(FlagDetached) {
 		return
 	}
+
 	if tr.IsEncryptionZone(in) {
 		tr.SetClusterSetting(encryptionZoneSettingKey(in.id), "")
 	}
+
 	if old, ok := tr.features.acls.Delete(in.id); ok {
 		tr.sum.Sub(hashACLOrXAttrsOfInode(tagACL, in.id, hashACL(old)))
 	}
 	if old, ok := tr.features.xattrs.Delete(in.id); ok {
 		tr.sum.Sub(hashACLOrXAttrsOfInode(tagXAttr, in.id, HashXAttrs(old)))
 	}
-	if q, ok := tr.features.quotas.Delete(in.id); ok {
-		tr.sum.Sub(hashQuota(in.id, q))
+	if quota, ok := tr.features.quotas.Delete(in.id); ok {
+		tr.sum.Sub(hashQuota(in.id, quota))
 	}
-	if q, ok := tr.features.typeQuotas.Delete(in.id); ok {
-		tr.sum.Sub(hashStorageTypeQuota(in.id, q))
+	if quota, ok := tr.features.typeQuotas.Delete(in.id); ok {
+		tr.sum.Sub(hashStorageTypeQuota(in.id, quota))
 	}
 }
 
@@ -61,19 +64,21 @@ func (tr *Tree) SetClusterSetting(key, value string) {
 
 // PutACL replaces an inode's ACL. It does not modify the old slice, which a snapshot may share.
 func (e Editor) PutACL(acl []dfs.ACLEntry) {
-	s, i := e.tree, e.slot
-	in := s.inodes.mutableInode(i)
-	if old, ok := s.features.acls.Get(in.id); ok {
-		s.sum.Sub(hashACLOrXAttrsOfInode(tagACL, in.id, hashACL(old)))
-		s.features.acls.Delete(in.id)
+	tr, slot := e.tree, e.slot
+	in := tr.inodes.mutableInode(slot)
+	if old, ok := tr.features.acls.Get(in.id); ok {
+		tr.sum.Sub(hashACLOrXAttrsOfInode(tagACL, in.id, hashACL(old)))
+		tr.features.acls.Delete(in.id)
 	}
+
 	in.setFlag(FlagACL, len(acl) > 0)
 	if len(acl) == 0 {
 		return
 	}
-	acl = CloneACL(acl) // copy the ACL, whose names point into the reused edit record
-	s.features.acls.Set(in.id, acl)
-	s.sum.Add(hashACLOrXAttrsOfInode(tagACL, in.id, hashACL(acl)))
+
+	acl = CloneACL(acl) // the names point into the reused edit record
+	tr.features.acls.Set(in.id, acl)
+	tr.sum.Add(hashACLOrXAttrsOfInode(tagACL, in.id, hashACL(acl)))
 }
 
 // MayBeInSnapshot reports whether a snapshot might contain the inode, by checking it and its
@@ -100,7 +105,8 @@ func hashACLOrXAttrsOfInode(tag, inodeID uint64, value SetHash) SetHash {
 func HashXAttrs(list []dfs.XAttr) SetHash {
 	c := op.Coder{}
 	op.EncodeOrDecodeXAttrs(&c, &list)
-	return HashRecordForDigest(tagXAttr, HashBytes(MixA, c.Data), HashBytes(MixC, c.Data), uint64(len(c.Data)), 0, 0, 0)
+	return HashRecordForDigest(tagXAttr,
+		HashBytes(MixA, c.Data), HashBytes(MixC, c.Data), uint64(len(c.Data)), 0, 0, 0)
 }
 
 // hashClusterSetting returns a cluster-wide setting's contribution to the namespace digest.
@@ -120,14 +126,15 @@ func hashClusterSetting(key, value string) SetHash {
 func hashACL(acl []dfs.ACLEntry) SetHash {
 	c := op.Coder{}
 	op.EncodeOrDecodeACL(&c, &acl)
-	return HashRecordForDigest(tagACL, HashBytes(MixA, c.Data), HashBytes(MixC, c.Data), uint64(len(c.Data)), 0, 0, 0)
+	return HashRecordForDigest(tagACL,
+		HashBytes(MixA, c.Data), HashBytes(MixC, c.Data), uint64(len(c.Data)), 0, 0, 0)
 }
 
 // CloneACL returns a deep copy of an ACL, whose names may point into a reused edit record.
 func CloneACL(acl []dfs.ACLEntry) []dfs.ACLEntry {
 	acl = slices.Clone(acl)
-	for k := range acl {
-		acl[k].Name = strings.Clone(acl[k].Name)
+	for i := range acl {
+		acl[i].Name = strings.Clone(acl[i].Name)
 	}
 	return acl
 }
@@ -142,27 +149,31 @@ func (tr *Tree) inheritDefaultACL(dir, child uint32, mode, unmasked dfs.Mode) {
 	if !tr.inodes.At(dir).HasFlag(FlagACL) {
 		return
 	}
-	parent, _ := tr.features.acls.Get(tr.inodes.At(dir).id)
-	_, defaults := protocol.SplitACLByScope(parent)
+
+	dirACL, _ := tr.features.acls.Get(tr.inodes.At(dir).id)
+	_, defaults := protocol.SplitACLByScope(dirACL)
 	if len(defaults) == 0 {
 		return
 	}
+
+	// Split the default entries into the child's permission bits and its access entries.
 	extended := slices.ContainsFunc(defaults, func(e dfs.ACLEntry) bool { return e.Type == dfs.ACLMask })
 	var access []dfs.ACLEntry
 	perm := mode &^ 0o777
-	for _, e := range defaults {
-		e.Scope = dfs.ACLAccess
+	for _, entry := range defaults {
+		entry.Scope = dfs.ACLAccess
 		switch {
-		case e.Name != "" || e.Type == dfs.ACLGroup && extended:
-			access = append(access, e)
-		case e.Type == dfs.ACLUser:
-			perm |= dfs.Mode(e.Perm) << 6 & unmasked
-		case e.Type == dfs.ACLOther:
-			perm |= dfs.Mode(e.Perm) & unmasked
-		default:
-			perm |= dfs.Mode(e.Perm) << 3 & unmasked
+		case entry.Name != "" || entry.Type == dfs.ACLGroup && extended:
+			access = append(access, entry)
+		case entry.Type == dfs.ACLUser:
+			perm |= dfs.Mode(entry.Perm) << 6 & unmasked
+		case entry.Type == dfs.ACLOther:
+			perm |= dfs.Mode(entry.Perm) & unmasked
+		default: // the mask, or the group entry if there is no mask
+			perm |= dfs.Mode(entry.Perm) << 3 & unmasked
 		}
 	}
+
 	in := tr.inodes.mutableInode(child)
 	in.setPerm(perm)
 	if in.IsDir() {
@@ -177,9 +188,9 @@ func (tr *Tree) inheritDefaultACL(dir, child uint32, mode, unmasked dfs.Mode) {
 // record.
 func CloneXAttrs(list []dfs.XAttr) []dfs.XAttr {
 	list = slices.Clone(list)
-	for k := range list {
-		list[k].Name = strings.Clone(list[k].Name)
-		list[k].Value = append([]byte{}, list[k].Value...)
+	for i := range list {
+		list[i].Name = strings.Clone(list[i].Name)
+		list[i].Value = append([]byte{}, list[i].Value...)
 	}
 	return list
 }

@@ -81,20 +81,24 @@ func (tr *Tree) SetCacheLock(lock CacheLock) { tr.cacheLock = lock }
 // not be held during a query about ancestors.
 func (tr *Tree) CacheLock() CacheLock { return tr.cacheLock }
 
-// forgetAncestry must be called when an inode's parent or marks change, and when it is freed.
+// forgetAncestry must be called when an inode's parent or marks change, and when it is freed. If
+// the inode is cached, every directory of the same or a greater depth is evicted, which covers all
+// its descendants.
 func (tr *Tree) forgetAncestry(slot uint32) {
-	c := tr.ancestries
-	a, ok := c.bySlot[slot]
+	cache := tr.ancestries
+	stale, ok := cache.bySlot[slot]
 	if !ok {
 		return
 	}
-	for _, level := range c.byDepth[a.depth:] {
+
+	for _, level := range cache.byDepth[stale.depth:] {
 		for _, dir := range level {
-			delete(c.bySlot, dir)
+			delete(cache.bySlot, dir)
 		}
 	}
-	if c.byDepth = c.byDepth[:a.depth]; a.depth == 0 {
-		c.bySlot, c.byDepth = nil, nil
+	cache.byDepth = cache.byDepth[:stale.depth]
+	if stale.depth == 0 {
+		cache.bySlot, cache.byDepth = nil, nil
 	}
 }
 
@@ -106,56 +110,70 @@ func (tr *Tree) lookupAncestry(dir uint32) ancestry {
 }
 
 func (tr *Tree) lookupAncestryLocked(dir uint32) ancestry {
-	c := tr.ancestries
-	if c.bySlot == nil {
-		c.bySlot = map[uint32]ancestry{}
+	cache := tr.ancestries
+	if cache.bySlot == nil {
+		cache.bySlot = map[uint32]ancestry{}
 	}
+
+	// Climb to the nearest cached ancestor. Only a directory that is not cached has no jump.
 	var missing []uint32
-	for p := dir; p != 0 && c.bySlot[p].jump == 0; p = tr.inodes.At(p).parent {
-		missing = append(missing, p)
+	for slot := dir; slot != 0 && cache.bySlot[slot].jump == 0; slot = tr.inodes.At(slot).parent {
+		missing = append(missing, slot)
 	}
-	for k := len(missing) - 1; k >= 0; k-- {
-		a := tr.deriveAncestryLocked(missing[k])
-		if int(a.depth) == len(c.byDepth) {
-			c.byDepth = append(c.byDepth, nil)
+
+	// Fill the cache from the top down, since each ancestry derives from the parent's.
+	for i := len(missing) - 1; i >= 0; i-- {
+		slot := missing[i]
+		derived := tr.deriveAncestryLocked(slot)
+		if int(derived.depth) == len(cache.byDepth) {
+			cache.byDepth = append(cache.byDepth, nil)
 		}
-		c.bySlot[missing[k]], c.byDepth[a.depth] = a, append(c.byDepth[a.depth], missing[k])
+		cache.bySlot[slot] = derived
+		cache.byDepth[derived.depth] = append(cache.byDepth[derived.depth], slot)
 	}
-	return c.bySlot[dir]
+	return cache.bySlot[dir]
 }
 
 // deriveAncestryLocked computes a directory's ancestry from the cached one of its parent.
 func (tr *Tree) deriveAncestryLocked(dir uint32) ancestry {
 	in, cached := tr.inodes.At(dir), tr.ancestries.bySlot
-	a := ancestry{jump: dir}
+	result := ancestry{jump: dir}
+
 	if in.parent != 0 {
-		a = cached[in.parent]
-		if far := cached[a.jump]; a.depth-far.depth == far.depth-cached[far.jump].depth {
-			a.jump = far.jump
+		result = cached[in.parent]
+		// If the parent's jump and the one after it are equally long, span both.
+		far := cached[result.jump]
+		if result.depth-far.depth == far.depth-cached[far.jump].depth {
+			result.jump = far.jump
 		} else {
-			a.jump = in.parent
+			result.jump = in.parent
 		}
-		a.depth++
+		result.depth++
 	}
+
 	for m := range numMarks {
 		if tr.hasMark(in, m) {
-			a.nearest[m] = dir
+			result.nearest[m] = dir
 		}
 	}
-	if a.youngest = max(a.youngest, in.id); a.nearest[markSnapshotOrTop] == dir {
-		a.youngest = in.id
+
+	result.youngest = max(result.youngest, in.id)
+	if result.nearest[markSnapshotOrTop] == dir {
+		result.youngest = in.id
 	}
-	return a
+	return result
 }
 
 // checkAncestries checks that every cached ancestry is up to date.
 func (c *invariantChecker) checkAncestries() error {
-	cache := c.s.ancestries
-	c.s.cacheLock.Lock()
-	defer c.s.cacheLock.Unlock()
+	cache := c.tree.ancestries
+	c.tree.cacheLock.Lock()
+	defer c.tree.cacheLock.Unlock()
+
 	for _, level := range cache.byDepth {
 		for _, dir := range level {
-			if in := c.s.inodes.At(dir); !in.IsDir() || cache.bySlot[dir] != c.s.deriveAncestryLocked(dir) {
+			in := c.tree.inodes.At(dir)
+			if !in.IsDir() || cache.bySlot[dir] != c.tree.deriveAncestryLocked(dir) {
 				return fmt.Errorf("the cached ancestry of inode %d is out of date", in.id)
 			}
 		}
@@ -196,8 +214,8 @@ func (tr *Tree) InheritedStoragePolicy(slot uint32) uint8 {
 	// This is findNearest, specialized because block reports call it for every block.
 	for steps := batchsize.Limit(shortClimb); steps > 0; steps-- {
 		in := tr.inodes.At(slot)
-		if p := in.StoragePolicy(); p != dfs.PolicyUnspecified || in.parent == 0 {
-			return p
+		if policy := in.StoragePolicy(); policy != dfs.PolicyUnspecified || in.parent == 0 {
+			return policy
 		}
 		slot = in.parent
 	}
@@ -214,20 +232,23 @@ func (tr *Tree) FindEncryptionZone(slot uint32) uint32 {
 func (tr *Tree) FindSnapshotFlag(slot uint32) (found uint32, youngest uint64) {
 	for steps := batchsize.Limit(shortClimb); steps > 0; steps-- {
 		in := tr.inodes.At(slot)
-		if youngest = max(youngest, in.id); in.HasFlag(FlagSnapshot) || in.isTop() {
+		youngest = max(youngest, in.id)
+		if in.HasFlag(FlagSnapshot) || in.isTop() {
 			return slot, youngest
 		}
 		slot = in.parent
 	}
-	a := tr.lookupAncestry(slot)
-	return a.nearest[markSnapshotOrTop], max(youngest, a.youngest)
+
+	cached := tr.lookupAncestry(slot)
+	return cached.nearest[markSnapshotOrTop], max(youngest, cached.youngest)
 }
 
 // Depth returns the number of an inode's ancestors.
 func (tr *Tree) Depth(slot uint32) int {
 	limit := batchsize.Limit(shortClimb)
 	for depth := range limit {
-		if slot = tr.inodes.At(slot).parent; slot == 0 {
+		slot = tr.inodes.At(slot).parent
+		if slot == 0 {
 			return depth
 		}
 	}
@@ -243,15 +264,22 @@ func (tr *Tree) IsAncestorOrSelf(dir, slot uint32) bool {
 	if slot == dir || slot == 0 {
 		return slot != 0
 	}
-	c := tr.ancestries
+
+	cache := tr.ancestries
 	tr.cacheLock.Lock()
 	defer tr.cacheLock.Unlock()
-	a := tr.lookupAncestryLocked(slot)
-	goal, ok := c.bySlot[dir]
-	for ; ok && a.depth > goal.depth; a = c.bySlot[slot] {
-		if slot = tr.inodes.At(slot).parent; c.bySlot[a.jump].depth >= goal.depth {
-			slot = a.jump
+
+	// The lookup caches all ancestors of slot, so dir is not among them unless it is cached.
+	current := tr.lookupAncestryLocked(slot)
+	goal, ok := cache.bySlot[dir]
+
+	// Climb to the depth of dir, and take every jump that does not overshoot.
+	for ok && current.depth > goal.depth {
+		slot = tr.inodes.At(slot).parent
+		if cache.bySlot[current.jump].depth >= goal.depth {
+			slot = current.jump
 		}
+		current = cache.bySlot[slot]
 	}
 	return slot == dir
 }

@@ -109,7 +109,7 @@ func TestQueriesDoNotClimbDeepTreeTwice(t *testing.T) {
 	require.Equal(t, want, queryAncestry(tree, bottom))
 	require.True(t, tree.IsAncestorOrSelf(chain[1], bottom))
 	require.True(t, tree.MayBeInSnapshot(bottom))
-	require.ErrorContains(t, (&invariantChecker{s: tree}).checkAncestries(), "out of date")
+	require.ErrorContains(t, (&invariantChecker{tree: tree}).checkAncestries(), "out of date")
 	tree.inodes.mutableInode(chain[200]).parent = chain[199]
 
 	// A change keeps what is cached above it, so that a pass from the bottom up is linear too.

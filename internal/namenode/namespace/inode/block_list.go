@@ -63,8 +63,8 @@ func (tr *Tree) LastBlockRef(fileSlot uint32) uint32 {
 	if in.HasFlag(flagInlineBlock) {
 		return fileSlot | InlineRefBit
 	}
-	if t := tr.penultimateBlockSlot(in); t != 0 {
-		return tr.linkedBlocks.At(t).next
+	if tail := tr.penultimateBlockSlot(in); tail != 0 {
+		return tr.linkedBlocks.At(tail).next
 	}
 	return 0
 }
@@ -85,29 +85,32 @@ func (tr *Tree) moveBlockOutOfInode(fileSlot uint32) {
 	if !tr.inodes.At(fileSlot).HasFlag(flagInlineBlock) {
 		return
 	}
+
 	in := tr.inodes.mutableInode(fileSlot)
-	i := tr.linkedBlocks.Alloc()
-	*tr.linkedBlocks.MutableAt(i) = linkedBlock{Block: in.body, file: fileSlot, next: i}
-	tr.byBlock.Set(in.body.ID(), i)
+	ref := tr.linkedBlocks.Alloc()
+	*tr.linkedBlocks.MutableAt(ref) = linkedBlock{Block: in.body, file: fileSlot, next: ref}
+	tr.byBlock.Set(in.body.ID(), ref)
+
 	in.body = Block{low: uint64(in.body.Size()), high: 1}
-	in.setBlocksOrChildrenIndex(i)
+	in.setBlocksOrChildrenIndex(ref)
 	in.setFlag(flagInlineBlock, false)
 	tr.counters.InlineBlocks--
 }
 
 // InlineSingleBlock moves the block of a closed one-block file into its inode, to save memory.
 func (e Editor) InlineSingleBlock() {
-	s, file := e.tree, e.slot
-	in := s.inodes.mutableInode(file)
+	tr, file := e.tree, e.slot
+	in := tr.inodes.mutableInode(file)
 	if in.HasFlag(FlagOpen|flagInlineBlock) || in.BlockOrChildCount() != 1 {
 		return
 	}
-	i := in.blocksOrChildrenIndex()
-	in.body = s.linkedBlocks.At(i).Block
+
+	ref := in.blocksOrChildrenIndex()
+	in.body = tr.linkedBlocks.At(ref).Block
 	in.setFlag(flagInlineBlock, true)
-	s.byBlock.Set(in.body.ID(), file|InlineRefBit)
-	s.linkedBlocks.FreeSlot(i)
-	s.counters.InlineBlocks++
+	tr.byBlock.Set(in.body.ID(), file|InlineRefBit)
+	tr.linkedBlocks.FreeSlot(ref)
+	tr.counters.InlineBlocks++
 }
 
 // AppendBlock adds a new last block to a file.
@@ -156,39 +159,42 @@ func (tr *Tree) blockQuotaBytes(in *Inode, b *Block, isLastBlock bool) int64 {
 func (tr *Tree) linkBlock(fileSlot, blockSlot uint32) (bytes int64) {
 	tr.moveBlockOutOfInode(fileSlot)
 	in := tr.inodes.mutableInode(fileSlot)
-	b := tr.linkedBlocks.MutableAt(blockSlot)
-	b.file, b.next = fileSlot, blockSlot
+	block := tr.linkedBlocks.MutableAt(blockSlot)
+	block.file, block.next = fileSlot, blockSlot
+
 	tail := blockSlot
 	if last := tr.LastBlockRef(fileSlot); last != 0 {
-		l := tr.linkedBlocks.MutableAt(last)
+		lastBlock := tr.linkedBlocks.MutableAt(last)
 		tr.sum.Sub(tr.hashBlock(last, true))
-		b.next = l.next
-		l.next = blockSlot
+		block.next = lastBlock.next
+		lastBlock.next = blockSlot
 		tail = last
 		tr.sum.Add(tr.hashBlock(last, false))
-		bytes = tr.blockQuotaBytes(in, &l.Block, false) - tr.blockQuotaBytes(in, &l.Block, true)
+		bytes = tr.blockQuotaBytes(in, &lastBlock.Block, false) - tr.blockQuotaBytes(in, &lastBlock.Block, true)
 	}
+
 	in.body.high++
-	in.body.low += uint64(b.Size())
+	in.body.low += uint64(block.Size())
 	tr.setPenultimateBlockSlot(fileSlot, tail)
 	tr.sum.Add(tr.hashBlock(blockSlot, true))
-	return bytes + tr.blockQuotaBytes(in, &b.Block, true)
+	return bytes + tr.blockQuotaBytes(in, &block.Block, true)
 }
 
 // UpdateBlock sets the generation stamp, length and state of one of an open file's last two blocks.
 func (e Editor) UpdateBlock(ref uint32, genStamp uint64, size int64, state protocol.BlockState) {
-	s, file := e.tree, e.slot
-	b := s.linkedBlocks.MutableAt(ref)
-	last := s.LastBlockRef(file) == ref
-	if b.Size() != size {
-		s.inodes.mutableInode(file).body.low += uint64(size - b.Size())
+	tr, file := e.tree, e.slot
+	block := tr.linkedBlocks.MutableAt(ref)
+	isLast := tr.LastBlockRef(file) == ref
+	if block.Size() != size {
+		tr.inodes.mutableInode(file).body.low += uint64(size - block.Size())
 	}
-	in := s.inodes.At(file)
-	before := s.blockQuotaBytes(in, &b.Block, last)
-	s.sum.Sub(s.hashBlock(ref, last))
-	b.setGenStampLengthState(genStamp, size, state)
-	s.sum.Add(s.hashBlock(ref, last))
-	s.addFileBytesToQuotas(file, s.blockQuotaBytes(in, &b.Block, last)-before)
+
+	in := tr.inodes.At(file)
+	before := tr.blockQuotaBytes(in, &block.Block, isLast)
+	tr.sum.Sub(tr.hashBlock(ref, isLast))
+	block.setGenStampLengthState(genStamp, size, state)
+	tr.sum.Add(tr.hashBlock(ref, isLast))
+	tr.addFileBytesToQuotas(file, tr.blockQuotaBytes(in, &block.Block, isLast)-before)
 }
 
 // CompleteBlock marks a block as complete. It does nothing if ref is 0 or the block is already
@@ -211,12 +217,13 @@ func (tr *Tree) WalkBlocks(fileSlot uint32, fn func(ref uint32) bool) {
 		}
 		return
 	}
-	for i := tr.linkedBlocks.At(last).next; ; {
-		next := tr.linkedBlocks.At(i).next
-		if !fn(i) || i == last {
+
+	for ref := tr.linkedBlocks.At(last).next; ; {
+		next := tr.linkedBlocks.At(ref).next
+		if !fn(ref) || ref == last {
 			return
 		}
-		i = next
+		ref = next
 	}
 }
 
@@ -236,6 +243,7 @@ func (tr *Tree) FileBytesPerReplica(fileSlot uint32) int64 {
 	if in.IsStriped() {
 		return tr.stripedFileQuotaBytes(fileSlot)
 	}
+
 	size := in.Size()
 	if last := tr.LastBlockRef(fileSlot); last != 0 {
 		if b := tr.BlockAt(last); b.State() < protocol.BlockCommitted {
@@ -248,17 +256,20 @@ func (tr *Tree) FileBytesPerReplica(fileSlot uint32) int64 {
 // UnlinkAllBlocks detaches all blocks from the file, without freeing them, and returns their slots.
 // It removes them from the namespace digest. An open file stays open.
 func (e Editor) UnlinkAllBlocks() (all []uint32) {
-	s, i := e.tree, e.slot
-	s.addFileBytesToQuotas(i, -s.FileBytesPerReplica(i))
-	s.moveBlockOutOfInode(i)
-	last := s.LastBlockRef(i)
-	s.WalkBlocks(i, func(b uint32) bool {
-		s.sum.Sub(s.hashBlock(b, b == last))
-		all = append(all, b)
+	tr, file := e.tree, e.slot
+	tr.addFileBytesToQuotas(file, -tr.FileBytesPerReplica(file))
+	tr.moveBlockOutOfInode(file)
+
+	last := tr.LastBlockRef(file)
+	tr.WalkBlocks(file, func(ref uint32) bool {
+		tr.sum.Sub(tr.hashBlock(ref, ref == last))
+		all = append(all, ref)
 		return true
 	})
-	s.setPenultimateBlockSlot(i, 0)
-	in := s.inodes.mutableInode(i)
+
+	tr.setPenultimateBlockSlot(file, 0)
+	in := tr.inodes.mutableInode(file)
+	// Clear the file's size and block count, but keep an open file's link to its fileWriter.
 	in.body.low, in.body.high = 0, in.body.high>>32<<32
 	return all
 }
@@ -272,56 +283,64 @@ func (e Editor) TruncateBlocks(keep int) (removed []uint32) {
 	if keep == 0 {
 		return e.UnlinkAllBlocks()
 	}
-	s, file := e.tree, e.slot
-	before := s.FileBytesPerReplica(file)
-	s.moveBlockOutOfInode(file)
+
+	tr, file := e.tree, e.slot
+	before := tr.FileBytesPerReplica(file)
+	tr.moveBlockOutOfInode(file)
+
 	var refs []uint32
-	s.WalkBlocks(file, func(ref uint32) bool {
+	tr.WalkBlocks(file, func(ref uint32) bool {
 		refs = append(refs, ref)
 		return true
 	})
-	for k := keep - 1; k < len(refs); k++ {
-		s.sum.Sub(s.hashBlock(refs[k], k == len(refs)-1))
+
+	for i := keep - 1; i < len(refs); i++ {
+		tr.sum.Sub(tr.hashBlock(refs[i], i == len(refs)-1))
 	}
-	in := s.inodes.mutableInode(file)
+	in := tr.inodes.mutableInode(file)
 	for _, ref := range refs[keep:] {
 		in.body.high--
-		in.body.low -= uint64(s.linkedBlocks.At(ref).Size())
+		in.body.low -= uint64(tr.linkedBlocks.At(ref).Size())
 	}
+
 	last := refs[keep-1]
-	s.linkedBlocks.MutableAt(last).next = refs[0]
-	s.setPenultimateBlockSlot(file, refs[max(keep-2, 0)])
-	s.sum.Add(s.hashBlock(last, true))
-	s.addFileBytesToQuotas(file, s.FileBytesPerReplica(file)-before)
+	tr.linkedBlocks.MutableAt(last).next = refs[0]
+	tr.setPenultimateBlockSlot(file, refs[max(keep-2, 0)])
+	tr.sum.Add(tr.hashBlock(last, true))
+
+	tr.addFileBytesToQuotas(file, tr.FileBytesPerReplica(file)-before)
 	return refs[keep:]
 }
 
 // FreeBlocks frees all blocks of a file that is about to be freed, and calls release with each.
 // Quota usage is not updated, because the file is already out of the tree.
 func (e Editor) FreeBlocks(release func(*Block)) {
-	s, file := e.tree, e.slot
-	last := s.LastBlockRef(file)
-	in := s.inodes.mutableInode(file)
+	tr, file := e.tree, e.slot
+	last := tr.LastBlockRef(file)
+	in := tr.inodes.mutableInode(file)
 	if in.HasFlag(flagInlineBlock) {
-		s.sum.Sub(s.hashBlock(last, true))
-		s.byBlock.Set(in.body.ID(), 0)
+		tr.sum.Sub(tr.hashBlock(last, true))
+		tr.byBlock.Set(in.body.ID(), 0)
 		release(&in.body)
 		in.body = Block{}
 		in.setFlag(flagInlineBlock, false)
-		s.counters.InlineBlocks--
+		tr.counters.InlineBlocks--
 		return
 	}
+
 	// Remove all blocks from the digest before freeing any, as each hash needs the next block's ID.
-	s.WalkBlocks(file, func(i uint32) bool {
-		s.sum.Sub(s.hashBlock(i, i == last))
+	tr.WalkBlocks(file, func(ref uint32) bool {
+		tr.sum.Sub(tr.hashBlock(ref, ref == last))
 		return true
 	})
-	s.WalkBlocks(file, func(i uint32) bool {
-		release(s.BlockAt(i))
-		s.FreeBlock(i)
+
+	tr.WalkBlocks(file, func(ref uint32) bool {
+		release(tr.BlockAt(ref))
+		tr.FreeBlock(ref)
 		return true
 	})
-	s.setPenultimateBlockSlot(file, 0)
+
+	tr.setPenultimateBlockSlot(file, 0)
 	// Clear the file's size and block count, but keep an open file's link to its fileWriter.
 	in.body.low, in.body.high = 0, in.body.high>>32<<32
 }

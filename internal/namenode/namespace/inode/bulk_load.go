@@ -19,16 +19,19 @@ func (tr *Tree) ReserveInodeIDs(next uint64) {
 }
 
 // AddUnplacedInode adds an inode that is in no directory. Its ID must be unused.
-func (tr *Tree) AddUnplacedInode(id uint64, typ dfs.FileType, m *Metadata) Editor {
-	next := tr.counters.NextInode
+func (tr *Tree) AddUnplacedInode(id uint64, typ dfs.FileType, meta *Metadata) Editor {
+	// allocInode takes the next ID, so set the counter to id for that one call.
+	nextID := tr.counters.NextInode
 	tr.counters.NextInode = id
-	slot := tr.allocInode(typ, m.Mode, tr.strings.intern(m.Owner), tr.strings.intern(m.Group), m.ModTime)
-	tr.ReserveInodeIDs(next)
+	owner, group := tr.strings.intern(meta.Owner), tr.strings.intern(meta.Group)
+	slot := tr.allocInode(typ, meta.Mode, owner, group, meta.ModTime)
+	tr.ReserveInodeIDs(nextID)
+
 	in := tr.inodes.mutableInode(slot)
-	in.setAccessTime(m.AccessTime)
-	in.setStoragePolicy(m.Policy)
+	in.setAccessTime(meta.AccessTime)
+	in.setStoragePolicy(meta.Policy)
 	if typ == dfs.TypeFile {
-		in.layout = m.Layout
+		in.layout = meta.Layout
 	}
 	tr.sum.Add(tr.hashInodeAttrs(in))
 	return Editor{tr, slot}
@@ -58,9 +61,11 @@ func (tr *Tree) LoadChildren(dir uint32, ids []uint64) error {
 	if tr.names.segments == &emptySegments {
 		tr.names.reserveCapacity(tr.NumInodes())
 	}
+
 	var slots [64]uint32
 	var hashes [len(slots)]uint64
 	for batch := range slices.Chunk(ids, len(slots)) {
+		// Take each step for a whole batch, so that the cache misses overlap.
 		for i, id := range batch {
 			slots[i] = tr.byID.Get(id)
 		}
@@ -68,6 +73,7 @@ func (tr *Tree) LoadChildren(dir uint32, ids []uint64) error {
 			hashes[i] = HashName(tr.seed, dir, tr.NameBytes(tr.inodes.At(slots[i])))
 		}
 		tr.names.prefetch(hashes[:len(batch)])
+
 		for i, id := range batch {
 			in := tr.inodes.At(slots[i])
 			switch name := UnsafeString(tr.NameBytes(in)); {
@@ -78,6 +84,7 @@ func (tr *Tree) LoadChildren(dir uint32, ids []uint64) error {
 			case tr.LookupChild(dir, name) != 0:
 				return fmt.Errorf("two children have the name %q", name)
 			}
+
 			in.parent = dir
 			tr.forgetAncestry(slots[i])
 			tr.inodes.At(dir).body.high++
@@ -92,9 +99,9 @@ func (tr *Tree) LoadChildren(dir uint32, ids []uint64) error {
 // overlap.
 func (t *NameTable) prefetch(hashes []uint64) {
 	var sum uint64
-	for _, h := range hashes {
-		if g := &t.segments[h>>(64-SegmentBits)]; len(g.slot) > 0 {
-			sum += g.slot[g.firstProbeIndex(uint32(h))]
+	for _, hash := range hashes {
+		if segment := &t.segments[hash>>(64-SegmentBits)]; len(segment.slot) > 0 {
+			sum += segment.slot[segment.firstProbeIndex(uint32(hash))]
 		}
 	}
 	runtime.KeepAlive(sum)

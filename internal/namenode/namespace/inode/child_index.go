@@ -35,10 +35,10 @@ type dirTable struct {
 }
 
 // sortChildren sorts a small directory for listing. It then stays sorted.
-func (t *dirTable) sortChildren(s *Tree, dir uint32) {
-	if x := &t.list[dir]; x.runs == nil && x.unsorted {
-		s.sortChildren(x.small)
-		x.unsorted = false
+func (t *dirTable) sortChildren(tr *Tree, dir uint32) {
+	if index := &t.list[dir]; index.runs == nil && index.unsorted {
+		tr.sortChildren(index.small)
+		index.unsorted = false
 	}
 }
 
@@ -62,37 +62,41 @@ func (t *dirTable) freeChildIndex(slot uint32) {
 //
 // A large directory is stored as several sorted slices, and a full one is normally split in half.
 // If names arrive in order (part-00000, part-00001, ...), a new slice is started instead.
-func (t *dirTable) addChild(s *Tree, dir, child uint32) {
-	x := &t.list[dir]
-	if x.runs == nil {
-		if len(x.small) == cap(x.small) {
+func (t *dirTable) addChild(tr *Tree, dir, child uint32) {
+	index := &t.list[dir]
+	if index.runs == nil {
+		if len(index.small) == cap(index.small) {
 			// Grow the child list by an eighth, rounded up to the allocator's size class.
-			x.small = append(x.small, make([]uint32, len(x.small)/8+1)...)[:len(x.small)]
+			index.small = append(index.small, make([]uint32, len(index.small)/8+1)...)[:len(index.small)]
 		}
-		at := len(x.small)
-		if !x.unsorted {
-			at = s.countChildrenUpTo(x.small, s.NameBytes(s.inodes.At(child)))
+
+		at := len(index.small)
+		if !index.unsorted {
+			at = tr.countChildrenUpTo(index.small, tr.NameBytes(tr.inodes.At(child)))
 		}
-		x.small = slices.Insert(x.small, at, child)
-		if len(x.small) >= SortedDirThreshold {
-			x.splitIntoSortedSlices(s)
+		index.small = slices.Insert(index.small, at, child)
+		if len(index.small) >= SortedDirThreshold {
+			index.splitIntoSortedSlices(tr)
 		}
 		return
 	}
-	name := s.NameBytes(s.inodes.At(child))
-	r, at, _ := x.searchChildByName(s, name)
-	if run := x.runs[r]; len(run) == maxSortedSliceLen {
+
+	name := tr.NameBytes(tr.inodes.At(child))
+	runIndex, at, _ := index.searchChildByName(tr, name)
+	if run := index.runs[runIndex]; len(run) == maxSortedSliceLen {
 		half := maxSortedSliceLen / 2
 		if at == maxSortedSliceLen {
-			half = maxSortedSliceLen // names are arriving in order, so start a new slice instead of splitting
+			// Names are arriving in order, so start a new slice instead of splitting.
+			half = maxSortedSliceLen
 		}
-		x.runs = slices.Insert(x.runs, r+1, append(make([]uint32, 0, maxSortedSliceLen), run[half:]...))
-		x.runs[r] = run[:half]
+		newRun := append(make([]uint32, 0, maxSortedSliceLen), run[half:]...)
+		index.runs = slices.Insert(index.runs, runIndex+1, newRun)
+		index.runs[runIndex] = run[:half]
 		if at >= half {
-			r, at = r+1, at-half
+			runIndex, at = runIndex+1, at-half
 		}
 	}
-	x.runs[r] = slices.Insert(x.runs[r], at, child)
+	index.runs[runIndex] = slices.Insert(index.runs[runIndex], at, child)
 }
 
 // countChildrenUpTo returns the number of children, which must be in listing order, whose names do
@@ -108,22 +112,22 @@ func (tr *Tree) countChildrenUpTo(children []uint32, name []byte) int {
 }
 
 // splitIntoSortedSlices splits a directory's child list into sorted slices once it has grown large.
-func (ci *childIndex) splitIntoSortedSlices(s *Tree) {
-	s.sortChildren(ci.small)
-	for c := range slices.Chunk(ci.small, maxSortedSliceLen) {
-		ci.runs = append(ci.runs, append(make([]uint32, 0, maxSortedSliceLen), c...))
+func (ci *childIndex) splitIntoSortedSlices(tr *Tree) {
+	tr.sortChildren(ci.small)
+	for chunk := range slices.Chunk(ci.small, maxSortedSliceLen) {
+		ci.runs = append(ci.runs, append(make([]uint32, 0, maxSortedSliceLen), chunk...))
 	}
 	ci.small = nil
 }
 
 // searchChildByName finds name among a large directory's sorted slices of children. It returns the
 // index of the slice and the position in it where the child is, or would be inserted.
-func (ci *childIndex) searchChildByName(s *Tree, name []byte) (run, at int, found bool) {
+func (ci *childIndex) searchChildByName(tr *Tree, name []byte) (run, at int, found bool) {
 	byName := func(child uint32, name []byte) int {
-		return compareNames(s.NameBytes(s.inodes.At(child)), name)
+		return compareNames(tr.NameBytes(tr.inodes.At(child)), name)
 	}
-	// Find the first sorted slice that starts after name; the child can only be in the slice
-	// before.
+
+	// Find the first sorted slice that starts after name. The child can only be in the one before.
 	run, _ = slices.BinarySearchFunc(ci.runs, name, func(r []uint32, name []byte) int {
 		if byName(r[0], name) <= 0 {
 			return -1
@@ -131,6 +135,7 @@ func (ci *childIndex) searchChildByName(s *Tree, name []byte) (run, at int, foun
 		return 1
 	})
 	run = max(run-1, 0)
+
 	at, found = slices.BinarySearchFunc(ci.runs[run], name, byName)
 	return run, at, found
 }
@@ -152,25 +157,27 @@ func indexOfSlot(list []uint32, slot uint32) int {
 
 // removeChild removes a child, whose name must still be set. A large directory keeps its sorted
 // form until it is empty, so that it is not converted back and forth as its size varies.
-func (t *dirTable) removeChild(s *Tree, dir, child uint32) {
-	x := &t.list[dir]
-	if x.runs == nil {
-		i := indexOfSlot(x.small, child)
-		x.small = slices.Delete(x.small, i, i+1)
+func (t *dirTable) removeChild(tr *Tree, dir, child uint32) {
+	index := &t.list[dir]
+	if index.runs == nil {
+		i := indexOfSlot(index.small, child)
+		index.small = slices.Delete(index.small, i, i+1)
+
 		// Release the memory of a directory that has shrunk.
-		if cap(x.small) > 64 && len(x.small) < cap(x.small)/4 {
-			x.small = slices.Clone(x.small)
+		if cap(index.small) > 64 && len(index.small) < cap(index.small)/4 {
+			index.small = slices.Clone(index.small)
 		}
 		return
 	}
-	name := s.NameBytes(s.inodes.At(child))
-	r, at, _ := x.searchChildByName(s, name)
-	x.runs[r] = slices.Delete(x.runs[r], at, at+1)
-	if len(x.runs[r]) == 0 {
-		x.runs = slices.Delete(x.runs, r, r+1)
+
+	name := tr.NameBytes(tr.inodes.At(child))
+	runIndex, at, _ := index.searchChildByName(tr, name)
+	index.runs[runIndex] = slices.Delete(index.runs[runIndex], at, at+1)
+	if len(index.runs[runIndex]) == 0 {
+		index.runs = slices.Delete(index.runs, runIndex, runIndex+1)
 	}
-	if len(x.runs) == 0 {
-		*x = childIndex{}
+	if len(index.runs) == 0 {
+		*index = childIndex{}
 	}
 }
 
@@ -179,30 +186,34 @@ func (t *dirTable) removeChild(s *Tree, dir, child uint32) {
 //
 // Paging by name rather than position avoids duplicates and omissions when the directory changes
 // between pages.
-func (t *dirTable) appendChildPage(s *Tree, dst []uint32, dir uint32, after string, n int) (page []uint32, rest int) {
-	x := &t.list[dir]
-	if x.runs == nil {
-		children := x.small
-		if x.unsorted {
+func (t *dirTable) appendChildPage(
+	tr *Tree, dst []uint32, dir uint32, after string, n int,
+) (page []uint32, rest int) {
+	index := &t.list[dir]
+	if index.runs == nil {
+		children := index.small
+		if index.unsorted {
 			children = slices.Clone(children) // concurrent readers share the child list
-			s.sortChildren(children)
+			tr.sortChildren(children)
 		}
 		if after != "" {
-			children = children[s.countChildrenUpTo(children, []byte(after)):]
+			children = children[tr.countChildrenUpTo(children, []byte(after)):]
 		}
 		take := min(n, len(children))
 		return append(dst, children[:take]...), len(children) - take
 	}
-	r, at := 0, 0
+
+	runIndex, at := 0, 0
 	if after != "" {
 		var found bool
-		r, at, found = x.searchChildByName(s, []byte(after))
+		runIndex, at, found = index.searchChildByName(tr, []byte(after))
 		if found {
 			at++
 		}
 	}
-	for ; r < len(x.runs); r, at = r+1, 0 {
-		left := x.runs[r][at:]
+
+	for ; runIndex < len(index.runs); runIndex, at = runIndex+1, 0 {
+		left := index.runs[runIndex][at:]
 		take := min(n, len(left))
 		dst = append(dst, left[:take]...)
 		n -= take
@@ -213,15 +224,15 @@ func (t *dirTable) appendChildPage(s *Tree, dst []uint32, dir uint32, after stri
 
 // forEachChild calls fn for every child, in no particular order, until fn returns false.
 func (t *dirTable) forEachChild(dir uint32, fn func(child uint32) bool) bool {
-	x := &t.list[dir]
-	for _, c := range x.small {
-		if !fn(c) {
+	index := &t.list[dir]
+	for _, child := range index.small {
+		if !fn(child) {
 			return false
 		}
 	}
-	for _, run := range x.runs {
-		for _, c := range run {
-			if !fn(c) {
+	for _, run := range index.runs {
+		for _, child := range run {
+			if !fn(child) {
 				return false
 			}
 		}
@@ -235,10 +246,11 @@ func (tr *Tree) sortChildren(children []uint32) {
 	if len(children) < 2 {
 		return
 	}
+
 	first := tr.NameBytes(tr.inodes.At(children[0]))
 	common := len(first)
-	for _, k := range children[1:] {
-		name := tr.NameBytes(tr.inodes.At(k))
+	for _, child := range children[1:] {
+		name := tr.NameBytes(tr.inodes.At(child))
 		common = min(common, len(name))
 		for i := range common {
 			if name[i] != first[i] {
@@ -247,13 +259,14 @@ func (tr *Tree) sortChildren(children []uint32) {
 			}
 		}
 	}
+
 	type keyed struct {
 		key  uint64
 		slot uint32
 	}
 	keys := make([]keyed, len(children))
-	for i, k := range children {
-		keys[i] = keyed{sortKeyForNamePrefix(tr.NameBytes(tr.inodes.At(k))[common:]), k}
+	for i, child := range children {
+		keys[i] = keyed{sortKeyForNamePrefix(tr.NameBytes(tr.inodes.At(child))[common:]), child}
 	}
 	slices.SortFunc(keys, func(a, b keyed) int {
 		if a.key != b.key {
@@ -261,6 +274,7 @@ func (tr *Tree) sortChildren(children []uint32) {
 		}
 		return compareNames(tr.NameBytes(tr.inodes.At(a.slot)), tr.NameBytes(tr.inodes.At(b.slot)))
 	})
+
 	for i := range keys {
 		children[i] = keys[i].slot
 	}
@@ -279,8 +293,8 @@ func (tr *Tree) AppendChildPage(dst []uint32, dir uint32, after string, n int) (
 
 // AreChildrenSorted reports whether AppendChildPage can list dir without sorting its children.
 func (tr *Tree) AreChildrenSorted(dir uint32) bool {
-	x := &tr.dirs.list[tr.inodes.At(dir).blocksOrChildrenIndex()]
-	return x.runs != nil || !x.unsorted
+	index := &tr.dirs.list[tr.inodes.At(dir).blocksOrChildrenIndex()]
+	return index.runs != nil || !index.unsorted
 }
 
 // SortDirChildren sorts dir's children in place for later listings. It needs exclusive access.

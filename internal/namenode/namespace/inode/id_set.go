@@ -24,21 +24,23 @@ type idSetNode struct {
 }
 
 func (s *idSet) add(id uint64) {
-	hi, at := id>>(idLeafBits+idMidBits), id>>idLeafBits&(1<<idMidBits-1)
-	for uint64(len(s.top)) <= hi {
+	node, leaf := id>>(idLeafBits+idMidBits), id>>idLeafBits&(1<<idMidBits-1)
+	for uint64(len(s.top)) <= node {
 		s.top = append(s.top, nil)
 	}
-	if s.top[hi] == nil {
-		s.top[hi] = new(idSetNode)
+	if s.top[node] == nil {
+		s.top[node] = new(idSetNode)
 	}
-	mid := s.top[hi]
-	if mid.leaf[at] == nil {
-		mid.leaf[at] = new([idSetLeafWords]uint64)
+
+	mid := s.top[node]
+	if mid.leaf[leaf] == nil {
+		mid.leaf[leaf] = new([idSetLeafWords]uint64)
 	}
-	word, bit := &mid.leaf[at][id>>6&(idSetLeafWords-1)], uint64(1)<<(id&63)
+
+	word, bit := &mid.leaf[leaf][id>>6&(idSetLeafWords-1)], uint64(1)<<(id&63)
 	if *word&bit == 0 {
 		*word |= bit
-		mid.used[at]++
+		mid.used[leaf]++
 		s.n++
 	}
 }
@@ -49,9 +51,9 @@ func (s *idSet) remove(id uint64) {
 	if !s.has(id) {
 		return
 	}
-	mid, at := s.top[id>>(idLeafBits+idMidBits)], id>>idLeafBits&(1<<idMidBits-1)
-	mid.leaf[at][id>>6&(idSetLeafWords-1)] &^= 1 << (id & 63)
-	mid.used[at]--
+	mid, leaf := s.top[id>>(idLeafBits+idMidBits)], id>>idLeafBits&(1<<idMidBits-1)
+	mid.leaf[leaf][id>>6&(idSetLeafWords-1)] &^= 1 << (id & 63)
+	mid.used[leaf]--
 	s.n--
 }
 
@@ -59,20 +61,22 @@ func (s *idSet) remove(id uint64) {
 func (s *idSet) nextAfter(after uint64) uint64 {
 	id := after + 1
 	for id > after {
-		hi := id >> (idLeafBits + idMidBits)
-		if hi >= uint64(len(s.top)) {
+		node := id >> (idLeafBits + idMidBits)
+		if node >= uint64(len(s.top)) {
 			return 0
 		}
-		mid, at := s.top[hi], id>>idLeafBits&(1<<idMidBits-1)
+
+		mid, leaf := s.top[node], id>>idLeafBits&(1<<idMidBits-1)
 		switch {
 		case mid == nil:
-			id = (hi + 1) << (idLeafBits + idMidBits)
+			id = (node + 1) << (idLeafBits + idMidBits)
 			continue
-		case mid.used[at] == 0:
+		case mid.used[leaf] == 0:
 			id = (id>>idLeafBits + 1) << idLeafBits
 			continue
 		}
-		if word := mid.leaf[at][id>>6&(idSetLeafWords-1)] >> (id & 63); word != 0 {
+
+		if word := mid.leaf[leaf][id>>6&(idSetLeafWords-1)] >> (id & 63); word != 0 {
 			return id + uint64(bits.TrailingZeros64(word))
 		}
 		id = (id>>6 + 1) << 6

@@ -14,17 +14,22 @@ import (
 // LoadIDCounters sets the ID counters and the count of permission changes (Counters.AccessEpoch)
 // from an fsimage.
 func (tr *Tree) LoadIDCounters(nextInode, nextBlock, nextGenStamp, accessEpoch uint64) {
-	tr.counters = Counters{NextInode: nextInode, NextBlock: nextBlock, NextGenStamp: nextGenStamp, AccessEpoch: accessEpoch}
+	tr.counters = Counters{
+		NextInode:    nextInode,
+		NextBlock:    nextBlock,
+		NextGenStamp: nextGenStamp,
+		AccessEpoch:  accessEpoch,
+	}
 }
 
 // LoadInternedString loads the next user, group or host name of an fsimage; "" is an unused entry.
 func (tr *Tree) LoadInternedString(text string) error {
-	n := len(tr.strings.text)
-	if n < StringIDMask && text == "" {
+	nextID := len(tr.strings.text)
+	if nextID < StringIDMask && text == "" {
 		tr.strings.skipUnusedStringID()
 		return nil
 	}
-	if n >= StringIDMask || !tr.strings.loadNextString(text) {
+	if nextID >= StringIDMask || !tr.strings.loadNextString(text) {
 		return CorruptImageError("string %q twice, or too many strings", text)
 	}
 	return nil
@@ -59,89 +64,116 @@ type DecodedChunk struct {
 
 // DecodeInodeChunk decodes one chunk of an fsimage's inode section, for MergeInodeChunks. If
 // isFirstChunk is set, it skips inode slot 0, which means "no inode".
-func (tr *Tree) DecodeInodeChunk(chunk []byte, isFirstChunk bool) (p DecodedChunk, err error) {
-	packed := inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
-	c := &packed.c
+func (tr *Tree) DecodeInodeChunk(chunk []byte, isFirstChunk bool) (decoded DecodedChunk, err error) {
+	codec := inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
+	c := &codec.c
 	var count uint64
 	op.EncodeOrDecodeUint(c, &count)
-	p.blockSlots = 1
+
+	decoded.blockSlots = 1
 	if isFirstChunk {
-		p.inodeSlots = 1
-		p.parents = append(p.parents, 0)
+		decoded.inodeSlots = 1
+		decoded.parents = append(decoded.parents, 0)
 	}
 	if count > inodeSlotsPerChunk || count > uint64(c.Remaining()) {
-		return p, CorruptImageError("%d inodes in a chunk of %d bytes", count, len(chunk))
+		return decoded, CorruptImageError("%d inodes in a chunk of %d bytes", count, len(chunk))
 	}
+
 	var rec InodeRecord
 	for range count {
-		packed.encodeOrDecodeInode(&rec)
+		codec.encodeOrDecodeInode(&rec)
 		if c.Failed {
-			return p, CorruptImageError("corrupt inode record")
+			return decoded, CorruptImageError("corrupt inode record")
 		}
-		if err := tr.decodeInode(&p, &rec); err != nil {
-			return p, err
+		if err := tr.decodeInode(&decoded, &rec); err != nil {
+			return decoded, err
 		}
 	}
+
 	if c.Remaining() > 0 {
-		return p, CorruptImageError("%d bytes after the inodes of a chunk", c.Remaining())
+		return decoded, CorruptImageError("%d bytes after the inodes of a chunk", c.Remaining())
 	}
-	return p, nil
+	return decoded, nil
 }
 
-// decodeInode validates an fsimage inode record and adds the inode and its hash to p. Parents,
-// names and block IDs are checked later, once all inodes are decoded.
-func (tr *Tree) decodeInode(p *DecodedChunk, r *InodeRecord) error {
-	typ := dfs.FileType(r.Type)
-	switch n := uint32(len(tr.strings.text)); {
-	case r.ID == 0 || r.ID >= tr.counters.NextInode || len(r.Name) > MaxName || typ != dfs.TypeFile && typ != dfs.TypeDirectory,
-		r.Owner >= n || r.Group >= n || r.Owner != 0 && tr.strings.text[r.Owner] == "" || r.Group != 0 && tr.strings.text[r.Group] == "",
-		dfs.Mode(r.Mode)&^dfs.ModeMask != 0,
-		r.ModTime < 0 || r.ModTime > MaxTime || r.AccessTime < 0 || r.AccessTime > MaxTime,
-		r.BlockSize < 0 || r.BlockSize > MaxBlockSize, (r.Parent == 0) != (r.Name == "") && !r.Detached, r.Detached && r.Name != "", len(r.Blocks) > MaxRecordBlocks,
-		!tr.ec.isValidRedundancy(r.Replication):
-		return CorruptImageError("inode %d has invalid fields", r.ID)
+// decodeInode validates an fsimage inode record and adds the inode and its hash to chunk.
+// Parents, names and block IDs are checked later, once all inodes are decoded.
+func (tr *Tree) decodeInode(chunk *DecodedChunk, rec *InodeRecord) error {
+	if !tr.isValidInodeRecord(rec) {
+		return CorruptImageError("inode %d has invalid fields", rec.ID)
 	}
-	if int(p.inodeSlots)>>pageBits >= len(p.inodes) {
-		p.inodes = append(p.inodes, new(page[Inode]))
+
+	if int(chunk.inodeSlots)>>pageBits >= len(chunk.inodes) {
+		chunk.inodes = append(chunk.inodes, new(page[Inode]))
 	}
-	in := &p.inodes[p.inodeSlots>>pageBits].rec[p.inodeSlots&(PageSize-1)]
-	in.id, in.mode = r.ID, r.Mode|uint16(r.Type)<<typeShift
-	in.owner, in.group = r.Owner, r.Group
-	in.setStoragePolicy(r.Policy)
-	in.setFlag(FlagDetached, r.Detached)
-	in.setModTime(r.ModTime)
-	in.setAccessTime(r.AccessTime)
-	in.length = uint16(len(r.Name))
-	if r.Name != "" {
-		in.name = p.storeName(r.Name)
+	in := &chunk.inodes[chunk.inodeSlots>>pageBits].rec[chunk.inodeSlots&(PageSize-1)]
+	in.id, in.mode = rec.ID, rec.Mode|uint16(rec.Type)<<typeShift
+	in.owner, in.group = rec.Owner, rec.Group
+	in.setStoragePolicy(rec.Policy)
+	in.setFlag(FlagDetached, rec.Detached)
+	in.setModTime(rec.ModTime)
+	in.setAccessTime(rec.AccessTime)
+	in.length = uint16(len(rec.Name))
+	if rec.Name != "" {
+		in.name = chunk.storeName(rec.Name)
 	}
-	if typ == dfs.TypeFile {
-		p.files++
-		in.layout = uint64(r.BlockSize)<<16 | uint64(r.Replication)
-		if err := p.storeBlocks(in, p.inodeSlots, r.Blocks); err != nil {
+
+	if dfs.FileType(rec.Type) == dfs.TypeFile {
+		chunk.files++
+		in.layout = uint64(rec.BlockSize)<<16 | uint64(rec.Replication)
+		if err := chunk.storeBlocks(in, chunk.inodeSlots, rec.Blocks); err != nil {
 			return err
 		}
 	} else {
-		p.dirs++
+		chunk.dirs++
 		in.layout = 1
 	}
-	p.sum.Add(hashInodeAtLocation(in, r.Parent, r.Name))
-	p.sum.Add(tr.hashInodeAttrs(in))
-	p.parents = append(p.parents, r.Parent)
-	p.inodeSlots++
+
+	chunk.sum.Add(hashInodeAtLocation(in, rec.Parent, rec.Name))
+	chunk.sum.Add(tr.hashInodeAttrs(in))
+	chunk.parents = append(chunk.parents, rec.Parent)
+	chunk.inodeSlots++
 	return nil
 }
 
+// isValidInodeRecord reports whether each field of an fsimage inode record is in its range.
+func (tr *Tree) isValidInodeRecord(rec *InodeRecord) bool {
+	typ := dfs.FileType(rec.Type)
+	names := tr.strings.text
+	switch {
+	case rec.ID == 0 || rec.ID >= tr.counters.NextInode,
+		len(rec.Name) > MaxName,
+		typ != dfs.TypeFile && typ != dfs.TypeDirectory,
+		rec.Owner >= uint32(len(names)) || rec.Group >= uint32(len(names)),
+		rec.Owner != 0 && names[rec.Owner] == "",
+		rec.Group != 0 && names[rec.Group] == "",
+		dfs.Mode(rec.Mode)&^dfs.ModeMask != 0,
+		rec.ModTime < 0 || rec.ModTime > MaxTime,
+		rec.AccessTime < 0 || rec.AccessTime > MaxTime,
+		rec.BlockSize < 0 || rec.BlockSize > MaxBlockSize,
+		!rec.Detached && (rec.Parent == 0) != (rec.Name == ""),
+		rec.Detached && rec.Name != "",
+		len(rec.Blocks) > MaxRecordBlocks,
+		!tr.ec.isValidRedundancy(rec.Replication):
+		return false
+	}
+	return true
+}
+
+// storeName copies a name into the chunk's pages and returns its offset. A name never spans two
+// pages.
 func (c *DecodedChunk) storeName(name string) uint32 {
-	n := allocationUnitsForName(len(name))
-	if left := uint32(nameUnits) - c.nameUnits&(nameUnits-1); left < n {
+	units := allocationUnitsForName(len(name))
+	if left := uint32(nameUnits) - c.nameUnits&(nameUnits-1); left < units {
 		c.nameUnits += left
 	}
+
 	at := c.nameUnits
-	c.nameUnits += n
+	c.nameUnits += units
 	if int(at>>nameBits) >= len(c.names) {
 		c.names = append(c.names, new(namePage))
 	}
+
 	copy(c.names[at>>nameBits].b[int(at&(nameUnits-1))*nameUnitBytes:], name)
 	return at
 }
@@ -160,29 +192,34 @@ func (c *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecor
 		c.sum.Add(hashBlockFields(&in.body, in.id, 0))
 		return nil
 	}
+
 	first := c.blockSlots
-	for k := range list {
-		r := &list[k]
-		if err := r.validate(); err != nil {
+	for i := range list {
+		rec := &list[i]
+		if err := rec.validate(); err != nil {
 			return err
 		}
+
 		if int(c.blockSlots)>>pageBits >= len(c.blocks) {
 			c.blocks = append(c.blocks, new(page[linkedBlock]))
 		}
-		b := &c.blocks[c.blockSlots>>pageBits].rec[c.blockSlots&(PageSize-1)]
-		b.initID(r.ID)
-		b.file, b.next = fileSlot, c.blockSlots+1
-		b.setGenStampLengthState(r.Stamp, r.Size, protocol.BlockState(r.State))
-		in.body.low += uint64(r.Size)
+		block := &c.blocks[c.blockSlots>>pageBits].rec[c.blockSlots&(PageSize-1)]
+		block.initID(rec.ID)
+		block.file, block.next = fileSlot, c.blockSlots+1
+		block.setGenStampLengthState(rec.Stamp, rec.Size, protocol.BlockState(rec.State))
+		in.body.low += uint64(rec.Size)
 		in.body.high++
-		next := uint64(0)
-		if k < len(list)-1 {
-			next = list[k+1].ID & MaxBlockID
+
+		// The inode ends up pointing to the penultimate block. The last block closes the circle.
+		nextID := uint64(0)
+		if i < len(list)-1 {
+			nextID = list[i+1].ID & MaxBlockID
 			in.setBlocksOrChildrenIndex(c.blockSlots)
 		} else {
-			b.next = first
+			block.next = first
 		}
-		c.sum.Add(hashBlockFields(&b.Block, in.id, next))
+
+		c.sum.Add(hashBlockFields(&block.Block, in.id, nextID))
 		c.blockSlots++
 	}
 	return nil
@@ -190,8 +227,9 @@ func (c *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecor
 
 func (r *BlockRecord) validate() error {
 	id := dfs.BlockID(r.ID)
-	if id.SequenceNumber() == 0 || id.SequenceNumber() > MaxBlockID || id.Index() != 0 ||
-		r.Stamp > MaxGenStamp || r.Size < 0 || r.Size > MaxBlockLength || r.State > uint8(protocol.BlockCompleted) {
+	validID := id.SequenceNumber() != 0 && id.SequenceNumber() <= MaxBlockID && id.Index() == 0
+	validSize := r.Size >= 0 && r.Size <= MaxBlockLength
+	if !validID || !validSize || r.Stamp > MaxGenStamp || r.State > uint8(protocol.BlockCompleted) {
 		return CorruptImageError("block %d has invalid fields", r.ID)
 	}
 	return nil
@@ -202,17 +240,19 @@ func (r *BlockRecord) validate() error {
 func (tr *Tree) MergeInodeChunks(chunks []*DecodedChunk) error {
 	total := 0
 	bases := make([]uint32, len(chunks))
-	for k, p := range chunks {
-		if p == nil {
-			return CorruptImageError("chunk %d of inodes is missing", k)
+	for chunkIndex, chunk := range chunks {
+		if chunk == nil {
+			return CorruptImageError("chunk %d of inodes is missing", chunkIndex)
 		}
-		if len(p.inodes) == 0 {
+		if len(chunk.inodes) == 0 {
 			continue
 		}
-		base := tr.appendDecodedChunk(p)
-		bases[k] = base
-		total += int(p.files + p.dirs)
-		for i := uint32(0); i < p.inodeSlots; i++ {
+
+		base := tr.appendDecodedChunk(chunk)
+		bases[chunkIndex] = base
+		total += int(chunk.files + chunk.dirs)
+
+		for i := uint32(0); i < chunk.inodeSlots; i++ {
 			in := tr.inodes.At(base + i)
 			if in.id == 0 {
 				continue
@@ -226,10 +266,12 @@ func (tr *Tree) MergeInodeChunks(chunks []*DecodedChunk) error {
 				in.setBlocksOrChildrenIndex(tr.dirs.allocChildIndex())
 			}
 		}
-		p.inodes = nil
-		p.names = nil
-		p.blocks = nil
+
+		chunk.inodes = nil
+		chunk.names = nil
+		chunk.blocks = nil
 	}
+
 	if total == 0 || tr.inodes.At(RootSlot).id != uint64(dfs.RootInodeID) || !tr.inodes.At(RootSlot).IsDir() {
 		return CorruptImageError("no root directory")
 	}
@@ -242,41 +284,45 @@ func (tr *Tree) MergeInodeChunks(chunks []*DecodedChunk) error {
 
 // appendDecodedChunk moves the inodes, blocks and names of one fsimage chunk into the tree. It
 // returns the slot of the chunk's first inode.
-func (tr *Tree) appendDecodedChunk(p *DecodedChunk) uint32 {
-	base := tr.inodes.appendLoadedPages(p.inodeSlots, p.inodes)
-	baseN := tr.arena.appendPages(p.nameUnits, p.names)
-	baseB := uint32(0)
-	if len(p.blocks) > 0 {
-		baseB = tr.linkedBlocks.appendLoadedPages(p.blockSlots, p.blocks)
+func (tr *Tree) appendDecodedChunk(chunk *DecodedChunk) uint32 {
+	base := tr.inodes.appendLoadedPages(chunk.inodeSlots, chunk.inodes)
+	nameBase := tr.arena.appendPages(chunk.nameUnits, chunk.names)
+	blockBase := uint32(0)
+	if len(chunk.blocks) > 0 {
+		blockBase = tr.linkedBlocks.appendLoadedPages(chunk.blockSlots, chunk.blocks)
 		// Every decoded chunk leaves its first block slot unused, because slot 0 means no block.
 		// Free that slot in all chunks but the first.
-		if baseB > 0 {
-			tr.linkedBlocks.free = append(tr.linkedBlocks.free, baseB)
+		if blockBase > 0 {
+			tr.linkedBlocks.free = append(tr.linkedBlocks.free, blockBase)
 		}
 	}
-	for i := uint32(0); i < p.inodeSlots; i++ {
+
+	// Convert the references within the chunk to slots and offsets of the tree.
+	for i := uint32(0); i < chunk.inodeSlots; i++ {
 		in := tr.inodes.At(base + i)
 		if in.length > 0 {
-			in.name += baseN
+			in.name += nameBase
 		}
 		if in.id != 0 {
 			tr.strings.addRef(in.ownerID())
 			tr.strings.addRef(in.groupID())
 		}
 		if in.IsFile() && !in.HasFlag(flagInlineBlock) && in.blocksOrChildrenIndex() != 0 {
-			in.setBlocksOrChildrenIndex(in.blocksOrChildrenIndex() + baseB)
+			in.setBlocksOrChildrenIndex(in.blocksOrChildrenIndex() + blockBase)
 		}
 	}
-	for i := uint32(0); i < p.blockSlots && len(p.blocks) > 0; i++ {
-		if b := tr.linkedBlocks.At(baseB + i); b.ID() != 0 {
+
+	for i := uint32(0); i < chunk.blockSlots && len(chunk.blocks) > 0; i++ {
+		if b := tr.linkedBlocks.At(blockBase + i); b.ID() != 0 {
 			b.file += base
-			b.next += baseB
+			b.next += blockBase
 		}
 	}
-	tr.counters.Files += p.files
-	tr.counters.DirCount += p.dirs
-	tr.counters.InlineBlocks += p.inlineBlockCount
-	tr.sum.Add(p.sum)
+
+	tr.counters.Files += chunk.files
+	tr.counters.DirCount += chunk.dirs
+	tr.counters.InlineBlocks += chunk.inlineBlockCount
+	tr.sum.Add(chunk.sum)
 	return base
 }
 
@@ -286,35 +332,38 @@ func (tr *Tree) linkInodesToParents(chunks []*DecodedChunk, firstSlots []uint32)
 	if err := tr.buildBlockIDIndex(); err != nil {
 		return err
 	}
-	var lastID uint64
-	var last uint32
+
+	var lastParentID uint64
+	var parentSlot uint32
 	names := nameBatchInserter{table: &tr.names}
 	defer names.flush()
-	for k, p := range chunks {
-		for i, parent := range p.parents {
-			slot := firstSlots[k] + uint32(i)
-			if parent == 0 {
+	for chunkIndex, chunk := range chunks {
+		for i, parentID := range chunk.parents {
+			slot := firstSlots[chunkIndex] + uint32(i)
+			if parentID == 0 {
 				if err := tr.validateParentlessInode(slot); err != nil {
 					return err
 				}
 				continue
 			}
-			if parent != lastID {
-				lastID, last = parent, tr.byID.Get(parent)
+
+			if parentID != lastParentID {
+				lastParentID, parentSlot = parentID, tr.byID.Get(parentID)
 			}
-			if last == 0 || !tr.inodes.At(last).IsDir() {
-				return CorruptImageError("parent %d is not a directory", parent)
+			if parentSlot == 0 || !tr.inodes.At(parentSlot).IsDir() {
+				return CorruptImageError("parent %d is not a directory", parentID)
 			}
+
 			in := tr.inodes.At(slot)
-			in.parent = last
+			in.parent = parentSlot
 			if in.HasFlag(FlagDetached) {
 				tr.retained.add(in.id)
 				continue // a deleted inode kept for a snapshot is not its parent's child
 			}
-			tr.inodes.At(last).body.high++
-			names.insert(HashName(tr.seed, last, tr.NameBytes(in)), slot)
+			tr.inodes.At(parentSlot).body.high++
+			names.insert(HashName(tr.seed, parentSlot, tr.NameBytes(in)), slot)
 		}
-		p.parents = nil
+		chunk.parents = nil
 	}
 	return nil
 }
@@ -333,40 +382,43 @@ func (tr *Tree) validateParentlessInode(slot uint32) error {
 	return nil
 }
 
-// LoadFeatureRecord loads a *BlocksRecord, *WriterRecord, *QuotaRecord, *ACLRecord, *XAttrRecord or
-// *SettingRecord. The recorded usage of a quota must match the tree.
+// LoadFeatureRecord loads a *BlocksRecord, *WriterRecord, *QuotaRecord, *ACLRecord, *XAttrRecord,
+// *SettingRecord or *AccessEpochRecord. The recorded usage of a quota must match the tree.
 func (tr *Tree) LoadFeatureRecord(r any) error {
-	owner := func(id uint64, flag uint32) (uint32, error) {
-		i := tr.byID.Get(id)
-		if i == 0 || tr.inodes.At(i).HasFlag(flag) {
+	findInodeWithout := func(id uint64, flag uint32) (uint32, error) {
+		slot := tr.byID.Get(id)
+		if slot == 0 || tr.inodes.At(slot).HasFlag(flag) {
 			return 0, CorruptImageError("feature of inode %d, which does not exist or already has it", id)
 		}
-		return i, nil
+		return slot, nil
 	}
+
 	switch r := r.(type) {
 	case *QuotaRecord:
-		i, err := owner(r.Inode, FlagQuota)
-		if err != nil || !tr.inodes.At(i).IsDir() {
+		slot, err := findInodeWithout(r.Inode, FlagQuota)
+		if err != nil || !tr.inodes.At(slot).IsDir() {
 			return CorruptImageError("quota of inode %d, which is not a directory or has one", r.Inode)
 		}
-		if ns, ds := tr.QuotaUsage(i); ns != r.Quota.NSUsed || ds != r.Quota.DSUsed {
-			return CorruptImageError("quota of inode %d counts %d inodes and %d bytes, there are %d and %d", r.Inode, r.Quota.NSUsed, r.Quota.DSUsed, ns, ds)
+		if inodes, bytes := tr.QuotaUsage(slot); inodes != r.Quota.NSUsed || bytes != r.Quota.DSUsed {
+			return CorruptImageError("quota of inode %d counts %d inodes and %d bytes, there are %d and %d",
+				r.Inode, r.Quota.NSUsed, r.Quota.DSUsed, inodes, bytes)
 		}
-		tr.inodes.mutableInode(i).setFlag(FlagQuota, true)
+
+		tr.inodes.mutableInode(slot).setFlag(FlagQuota, true)
 		tr.features.quotas.Set(r.Inode, r.Quota)
 		tr.sum.Add(hashQuota(r.Inode, r.Quota))
 	case *ACLRecord:
-		i, err := owner(r.Inode, FlagACL)
+		slot, err := findInodeWithout(r.Inode, FlagACL)
 		if err != nil {
 			return err
 		}
-		Editor{tr, i}.PutACL(r.Entries)
+		Editor{tr, slot}.PutACL(r.Entries)
 	case *XAttrRecord:
-		i, err := owner(r.Inode, FlagXAttr)
+		slot, err := findInodeWithout(r.Inode, FlagXAttr)
 		if err != nil {
 			return err
 		}
-		Editor{tr, i}.PutXAttrs(CloneXAttrs(r.Attrs))
+		Editor{tr, slot}.PutXAttrs(CloneXAttrs(r.Attrs))
 	case *SettingRecord:
 		tr.SetClusterSetting(r.Key, r.Value)
 	case *AccessEpochRecord:
@@ -385,14 +437,16 @@ func (tr *Tree) loadOverflowBlocks(rec *BlocksRecord) error {
 	if file == 0 || !tr.inodes.At(file).IsFile() {
 		return CorruptImageError("blocks of inode %d, which is not a file", rec.File)
 	}
-	for k := range rec.Blocks {
-		b := &rec.Blocks[k]
+
+	for i := range rec.Blocks {
+		b := &rec.Blocks[i]
 		if err := b.validate(); err != nil {
 			return err
 		}
 		if serial := b.ID & MaxBlockID; serial >= tr.counters.NextBlock || tr.byBlock.Get(serial) != 0 {
 			return CorruptImageError("block %d twice, or never allocated", b.ID)
 		}
+
 		block := dfs.Block{ID: dfs.BlockID(b.ID), GenStamp: dfs.GenStamp(b.Stamp), Length: b.Size}
 		tr.linkBlock(file, tr.allocBlock(NewBlock(block, protocol.BlockState(b.State))))
 	}
@@ -402,17 +456,19 @@ func (tr *Tree) loadOverflowBlocks(rec *BlocksRecord) error {
 // loadOpenFile marks an already loaded file as open, with the lease holder from the fsimage.
 func (tr *Tree) loadOpenFile(rec *WriterRecord) error {
 	file := tr.byID.Get(rec.File)
-	if file == 0 || !tr.inodes.At(file).IsFile() || tr.inodes.At(file).HasFlag(FlagOpen) || rec.Truncate < -1 {
+	isClosedFile := file != 0 && tr.inodes.At(file).IsFile() && !tr.inodes.At(file).HasFlag(FlagOpen)
+	if !isClosedFile || rec.Truncate < -1 {
 		return CorruptImageError("writer of inode %d, which is not a closed file", rec.File)
 	}
 	if tr.strings.lacksRoomForString(rec.Machine) {
 		return CorruptImageError("too many strings")
 	}
-	e := Editor{tr, file}
-	e.OpenForWriting(rec.Holder, rec.Machine, rec.Truncate+1)
-	e.SetPipeline(rec.Recovery.Block, rec.Recovery.Pipeline)
-	e.SetClosedLength(rec.Recovery.ClosedLength)
-	e.SetRecoveryID(rec.Recovery.ID)
+
+	editor := Editor{tr, file}
+	editor.OpenForWriting(rec.Holder, rec.Machine, rec.Truncate+1)
+	editor.SetPipeline(rec.Recovery.Block, rec.Recovery.Pipeline)
+	editor.SetClosedLength(rec.Recovery.ClosedLength)
+	editor.SetRecoveryID(rec.Recovery.ID)
 	return nil
 }
 
@@ -421,39 +477,46 @@ func (tr *Tree) LoadTypeQuotas(records []*TypeQuotaRecord) error {
 	if len(records) == 0 {
 		return nil
 	}
+
 	retained := tr.snapshotOnlyStorageTypeUsage()
 	for _, rec := range records {
-		q, err := rec.toTypeQuota()
+		quota, err := rec.toTypeQuota()
 		if err != nil {
 			return err
 		}
-		i := tr.LookupLiveInode(dfs.InodeID(rec.Inode))
-		if i == 0 || !tr.inodes.At(i).IsDir() || tr.inodes.At(i).HasFlag(flagTypeQuota) {
-			return CorruptImageError("quota by storage type of inode %d, which is not a directory or has one", rec.Inode)
+
+		dir := tr.LookupLiveInode(dfs.InodeID(rec.Inode))
+		if dir == 0 || !tr.inodes.At(dir).IsDir() || tr.inodes.At(dir).HasFlag(flagTypeQuota) {
+			return CorruptImageError("quota by storage type of inode %d, which is not a directory or has one",
+				rec.Inode)
 		}
-		if use := tr.CurrentStorageTypeUsage(i).Plus(retained[i]); use != q.Used {
-			return CorruptImageError("quota by storage type of inode %d counts %v bytes, there are %v", rec.Inode, q.Used, use)
+		if use := tr.CurrentStorageTypeUsage(dir).Plus(retained[dir]); use != quota.Used {
+			return CorruptImageError("quota by storage type of inode %d counts %v bytes, there are %v",
+				rec.Inode, quota.Used, use)
 		}
-		tr.putStorageTypeQuota(i, q)
+		tr.putStorageTypeQuota(dir, quota)
 	}
 	return nil
 }
 
 func (r *TypeQuotaRecord) toTypeQuota() (TypeQuota, error) {
-	q, last := TypeQuota{Limit: NoTypeLimits}, -1
-	for _, e := range r.Types {
-		k := StorageTypeQuotaIndex(dfs.StorageType(e.Type))
-		if k <= last || e.Limit < -1 || e.Limit < 0 && e.Used == 0 {
-			return q, CorruptImageError("quota by storage type of inode %d has an invalid entry for storage type %d", r.Inode, e.Type)
+	quota, last := TypeQuota{Limit: NoTypeLimits}, -1
+	for _, entry := range r.Types {
+		index := StorageTypeQuotaIndex(dfs.StorageType(entry.Type))
+		// An unknown storage type has index -1, so the check of the order rejects it too.
+		if index <= last || entry.Limit < -1 || entry.Limit < 0 && entry.Used == 0 {
+			return quota, CorruptImageError(
+				"quota by storage type of inode %d has an invalid entry for storage type %d", r.Inode, entry.Type)
 		}
-		q.Limit[k] = e.Limit
-		q.Used[k] = e.Used
-		last = k
+		quota.Limit[index] = entry.Limit
+		quota.Used[index] = entry.Used
+		last = index
 	}
-	if q.Limit == NoTypeLimits {
-		return q, CorruptImageError("quota by storage type of inode %d limits nothing", r.Inode)
+
+	if quota.Limit == NoTypeLimits {
+		return quota, CorruptImageError("quota by storage type of inode %d limits nothing", r.Inode)
 	}
-	return q, nil
+	return quota, nil
 }
 
 // buildBlockIDIndex builds the index by block ID after an image is loaded.
@@ -479,25 +542,25 @@ func (tr *Tree) buildChildIndexes() error {
 		if in.id == 0 {
 			continue
 		}
-		if in.IsDir() {
-			if !tr.markAncestorsReachable(i, reachable) {
-				return CorruptImageError("directory %d is its own ancestor", in.id)
-			}
+		if in.IsDir() && !tr.markAncestorsReachable(i, reachable) {
+			return CorruptImageError("directory %d is its own ancestor", in.id)
 		}
+
 		if in.parent == 0 || in.HasFlag(FlagDetached) {
 			continue
 		}
-		d := tr.inodes.At(in.parent)
-		x := &tr.dirs.list[d.blocksOrChildrenIndex()]
-		if x.small == nil {
-			x.small = make([]uint32, 0, d.BlockOrChildCount())
+		parent := tr.inodes.At(in.parent)
+		index := &tr.dirs.list[parent.blocksOrChildrenIndex()]
+		if index.small == nil {
+			index.small = make([]uint32, 0, parent.BlockOrChildCount())
 		}
-		x.small = append(x.small, i)
-		x.unsorted = len(x.small) > 1
+		index.small = append(index.small, i)
+		index.unsorted = len(index.small) > 1
 	}
+
 	for i := range tr.dirs.list {
-		if x := &tr.dirs.list[i]; len(x.small) >= SortedDirThreshold {
-			x.splitIntoSortedSlices(tr)
+		if index := &tr.dirs.list[i]; len(index.small) >= SortedDirThreshold {
+			index.splitIntoSortedSlices(tr)
 		}
 	}
 	return nil
@@ -513,6 +576,7 @@ func (tr *Tree) markAncestorsReachable(slot uint32, reachable []bool) bool {
 			return false
 		}
 	}
+
 	for p := slot; p != 0 && !reachable[tr.inodes.At(p).blocksOrChildrenIndex()]; p = tr.inodes.At(p).parent {
 		reachable[tr.inodes.At(p).blocksOrChildrenIndex()] = true
 	}
@@ -527,7 +591,8 @@ func (tr *Tree) markAncestorsReachable(slot uint32, reachable []bool) bool {
 //	/a/b is done: add it to /a, which then has 0 pending
 //	/a is added next, and the root is done once /c is added too
 func (tr *Tree) ComputeSubtreeCounts() error {
-	pendingSubdirs := make([]uint32, len(tr.dirs.list)) // each directory's number of subdirectories not yet counted
+	// Add each file to its parent, and count the subdirectories of each directory.
+	pendingSubdirs := make([]uint32, len(tr.dirs.list))
 	for i := uint32(1); i < tr.inodes.Next; i++ {
 		in := tr.inodes.At(i)
 		if in.id == 0 {
@@ -538,28 +603,30 @@ func (tr *Tree) ComputeSubtreeCounts() error {
 				return err
 			}
 			if in.parent != 0 {
-				d := tr.inodes.At(in.parent)
-				d.layout++
-				d.body.low += uint64(tr.SpaceConsumed(i))
+				parent := tr.inodes.At(in.parent)
+				parent.layout++
+				parent.body.low += uint64(tr.SpaceConsumed(i))
 			}
 		} else if in.parent != 0 {
 			pendingSubdirs[tr.inodes.At(in.parent).blocksOrChildrenIndex()]++
 		}
 	}
+
+	// From each directory, climb for as long as no subdirectories are pending.
 	const counted = 1<<32 - 1
 	for i := uint32(1); i < tr.inodes.Next; i++ {
-		for p := i; p != 0; {
-			in := tr.inodes.At(p)
+		for slot := i; slot != 0; {
+			in := tr.inodes.At(slot)
 			if in.id == 0 || !in.IsDir() || pendingSubdirs[in.blocksOrChildrenIndex()] != 0 {
 				break
 			}
 			pendingSubdirs[in.blocksOrChildrenIndex()] = counted
-			p = in.parent
-			if p != 0 {
-				d := tr.inodes.At(p)
-				d.layout += in.layout
-				d.body.low += in.body.low
-				pendingSubdirs[d.blocksOrChildrenIndex()]--
+			slot = in.parent
+			if slot != 0 {
+				parent := tr.inodes.At(slot)
+				parent.layout += in.layout
+				parent.body.low += in.body.low
+				pendingSubdirs[parent.blocksOrChildrenIndex()]--
 			}
 		}
 	}
@@ -573,14 +640,18 @@ func (tr *Tree) checkBlockStates(slot uint32, in *Inode) (err error) {
 	if in.HasFlag(FlagOpen) {
 		mayBeIncomplete = 2
 	}
-	at := uint32(0)
+
+	visited := uint32(0)
 	tr.WalkBlocks(slot, func(ref uint32) bool {
-		if tr.BlockAt(ref).PublicID().IsStriped() != in.IsStriped() {
-			err = CorruptImageError("block %d does not have the layout of inode %d", tr.BlockAt(ref).ID(), in.id)
+		block := tr.BlockAt(ref)
+		if block.PublicID().IsStriped() != in.IsStriped() {
+			err = CorruptImageError("block %d does not have the layout of inode %d", block.ID(), in.id)
 		}
-		at++
-		if at+mayBeIncomplete <= in.BlockOrChildCount() && tr.BlockAt(ref).State() != protocol.BlockCompleted {
-			err = CorruptImageError("block %d of inode %d is %s", tr.BlockAt(ref).ID(), in.id, tr.BlockAt(ref).State())
+
+		visited++
+		mustBeComplete := visited+mayBeIncomplete <= in.BlockOrChildCount()
+		if mustBeComplete && block.State() != protocol.BlockCompleted {
+			err = CorruptImageError("block %d of inode %d is %s", block.ID(), in.id, block.State())
 		}
 		return err == nil
 	})

@@ -73,6 +73,8 @@ func HashBytes[T string | []byte](seed uint64, text T) uint64 {
 	for ; i+16 <= len(text); i += 16 {
 		h = MixHashWords(readLittleEndianUint64(text[i:])^MixB, readLittleEndianUint64(text[i+8:])^h)
 	}
+
+	// Fewer than 16 bytes remain: a takes a whole word if there is one, and b takes the rest.
 	var a, b uint64
 	if i+8 <= len(text) {
 		a = readLittleEndianUint64(text[i:])
@@ -143,14 +145,22 @@ func (tr *Tree) hashInodeLocation(in *Inode) SetHash {
 // hashInodeAtLocation is like hashInodeLocation, with an explicit parent ID and name. The only
 // inode flag that it hashes is FlagDetached; the other flags follow from data hashed elsewhere.
 func hashInodeAtLocation[T string | []byte](in *Inode, parent uint64, name T) SetHash {
-	return HashRecordForDigest(tagLocation, in.id, parent, HashBytes(MixD, name), uint64(in.length), uint64(in.group>>24)&(FlagDetached>>24), 0)
+	return HashRecordForDigest(tagLocation, in.id, parent,
+		HashBytes(MixD, name), uint64(in.length), uint64(in.group>>24)&(FlagDetached>>24), 0)
 }
 
 // hashInodeAttrs hashes an inode's owner, group, mode, times, block size, redundancy and storage
 // policy.
 func (tr *Tree) hashInodeAttrs(in *Inode) SetHash {
-	return HashRecordForDigest(tagAttrs, in.id, uint64(in.mode)|uint64(in.StoragePolicy())<<16, tr.strings.hash[in.ownerID()],
-		tr.strings.hash[in.groupID()]*MixD+in.PackedBlockSizeAndRedundancy(), uint64(in.ModTime()), uint64(in.AccessTime()))
+	return HashRecordForDigest(
+		tagAttrs,
+		in.id,
+		uint64(in.mode)|uint64(in.StoragePolicy())<<16,
+		tr.strings.hash[in.ownerID()],
+		tr.strings.hash[in.groupID()]*MixD+in.PackedBlockSizeAndRedundancy(),
+		uint64(in.ModTime()),
+		uint64(in.AccessTime()),
+	)
 }
 
 // hashBlock returns the hash of a block. The caller says whether it is the file's last, because the

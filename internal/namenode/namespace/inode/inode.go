@@ -218,7 +218,8 @@ const (
 	MaxBlockID     = 1<<40 - 1
 	MaxGenStamp    = 1<<40 - 1
 	MaxBlockLength = 1<<40 - 1 // maximum block length in bytes
-	MaxBlockSize   = 1<<48 - 1 // maximum preferred block size; only imported files exceed MaxBlockLength
+	// MaxBlockSize is the maximum preferred block size. Only imported files exceed MaxBlockLength.
+	MaxBlockSize = 1<<48 - 1
 )
 
 // stripedBlock is the bit in Block.high that marks a striped block group.
@@ -317,7 +318,12 @@ type stringTable struct {
 }
 
 func newStringTable() stringTable {
-	return stringTable{text: []string{""}, hash: []uint64{HashString("")}, refs: []uint32{1}, byText: map[string]uint32{"": 0}}
+	return stringTable{
+		text:   []string{""},
+		hash:   []uint64{HashString("")},
+		refs:   []uint32{1},
+		byText: map[string]uint32{"": 0},
+	}
 }
 
 // intern returns the ID of text, adding it if necessary. The caller must then call addRef.
@@ -325,10 +331,11 @@ func (t *stringTable) intern(text string) uint32 {
 	if id, ok := t.byText[text]; ok {
 		return id
 	}
+
 	text = strings.Clone(text)
 	id := uint32(len(t.text))
-	if k := len(t.free); k > 0 {
-		id, t.free = t.free[k-1], t.free[:k-1]
+	if n := len(t.free); n > 0 {
+		id, t.free = t.free[n-1], t.free[:n-1]
 		t.setText(id, text)
 	} else {
 		t.appendString(text)

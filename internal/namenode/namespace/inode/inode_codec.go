@@ -51,12 +51,12 @@ func flagOrZero(set bool, flag uint8) uint8 {
 // NewInodeRecordReader returns a decoder for one chunk of an fsimage's inode section, and a
 // function that reads the next *InodeRecord from it.
 func NewInodeRecordReader(chunk []byte) (*op.Coder, func() any) {
-	p := &inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
+	codec := &inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
 	var count uint64
-	op.EncodeOrDecodeUint(&p.c, &count)
-	return &p.c, func() any {
+	op.EncodeOrDecodeUint(&codec.c, &count)
+	return &codec.c, func() any {
 		r := new(InodeRecord)
-		p.encodeOrDecodeInode(r)
+		codec.encodeOrDecodeInode(r)
 		return r
 	}
 }
@@ -64,34 +64,33 @@ func NewInodeRecordReader(chunk []byte) (*op.Coder, func() any) {
 // encodeOrDecodeInode encodes or decodes one inode. A decoded record is valid until the next call.
 func (dc *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 	c := &dc.c
-	var a commonAttrs
+	var attrs commonAttrs
 	var fields uint8
 	if !c.Decoding {
-		a = commonAttrs{r.Mode, r.Owner, r.Group, r.Policy, r.Detached, r.Replication, r.BlockSize}
+		attrs = commonAttrs{
+			mode:        r.Mode,
+			owner:       r.Owner,
+			group:       r.Group,
+			policy:      r.Policy,
+			detached:    r.Detached,
+			replication: r.Replication,
+			blockSize:   r.BlockSize,
+		}
 		fields = flagOrZero(r.Type == uint8(dfs.TypeDirectory), encodedInodeIsDir)
-		fields |= flagOrZero(
-			r.ID != dc.id+1,
-			hasExplicitID,
-		) | flagOrZero(
-			r.Parent != dc.parent,
-			hasExplicitParent,
-		) | flagOrZero(
-			a != dc.lastAttrs[fields],
-			hasExplicitAttrs,
-		) |
-			flagOrZero(
-				r.AccessTime != r.ModTime,
-				hasExplicitAccessTime,
-			) | flagOrZero(
-			fields == 0 && len(r.Blocks) != 1,
-			hasExplicitBlockCount,
-		)
+		// So far, fields is 0 for a file and 1 for a directory, which is the index into lastAttrs.
+		fields |= flagOrZero(r.ID != dc.id+1, hasExplicitID) |
+			flagOrZero(r.Parent != dc.parent, hasExplicitParent) |
+			flagOrZero(attrs != dc.lastAttrs[fields], hasExplicitAttrs) |
+			flagOrZero(r.AccessTime != r.ModTime, hasExplicitAccessTime) |
+			flagOrZero(fields == 0 && len(r.Blocks) != 1, hasExplicitBlockCount)
 	}
+
 	op.EncodeOrDecodeUint(c, &fields)
 	if fields >= encodedInodeFlagsEnd || fields&encodedInodeIsDir != 0 && fields&hasExplicitBlockCount != 0 {
 		c.MarkInputInvalid()
 		return
 	}
+
 	dc.id++
 	if fields&hasExplicitID != 0 {
 		encodeOrDecodeDelta(c, &dc.id, r.ID)
@@ -99,16 +98,19 @@ func (dc *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 	if fields&hasExplicitParent != 0 {
 		encodeOrDecodeDelta(c, &dc.parent, r.Parent)
 	}
+
 	lastAttrs := &dc.lastAttrs[fields&encodedInodeIsDir]
 	if fields&hasExplicitAttrs != 0 {
-		a.encodeOrDecode(c, fields&encodedInodeIsDir == 0)
-		*lastAttrs = a
+		attrs.encodeOrDecode(c, fields&encodedInodeIsDir == 0)
+		*lastAttrs = attrs
 	}
+
 	encodeOrDecodeDelta(c, &dc.modTime, r.ModTime)
 	accessTime := dc.modTime
 	if fields&hasExplicitAccessTime != 0 {
 		encodeOrDecodeDelta(c, &accessTime, r.AccessTime)
 	}
+
 	dc.encodeOrDecodeName(r.Name)
 	if c.Decoding {
 		*r = InodeRecord{
@@ -128,6 +130,7 @@ func (dc *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 			Blocks:      r.Blocks[:0],
 		}
 	}
+
 	if fields&encodedInodeIsDir != 0 {
 		r.Type = uint8(dfs.TypeDirectory)
 		return
@@ -158,20 +161,22 @@ func encodeOrDecodeDelta[T int64 | uint64](c *op.Coder, last *T, value T) {
 // followed by the remaining bytes.
 func (dc *inodeDeltaCodec) encodeOrDecodeName(name string) {
 	c := &dc.c
-	same := uint64(0)
+	prefixLen := uint64(0)
 	if !c.Decoding {
-		for int(same) < min(len(name), len(dc.name)) && name[same] == dc.name[same] {
-			same++
+		for int(prefixLen) < min(len(name), len(dc.name)) && name[prefixLen] == dc.name[prefixLen] {
+			prefixLen++
 		}
-		name = name[same:]
+		name = name[prefixLen:]
 	}
-	op.EncodeOrDecodeUint(c, &same)
+
+	op.EncodeOrDecodeUint(c, &prefixLen)
 	c.String(&name)
-	if same > uint64(len(dc.name)) {
+	if prefixLen > uint64(len(dc.name)) {
 		c.MarkInputInvalid()
 		return
 	}
-	dc.name = append(dc.name[:same], name...)
+
+	dc.name = append(dc.name[:prefixLen], name...)
 }
 
 // encodeOrDecodeBlocks handles a file's blocks, preceded by their count if withCount is set. Each
@@ -185,33 +190,40 @@ func (dc *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) 
 		n = uint64(len(r.Blocks))
 		op.EncodeOrDecodeUint(c, &n)
 	}
+
 	for i := uint64(0); i < n && !c.Failed; i++ {
 		if c.Decoding {
 			r.Blocks = append(r.Blocks, BlockRecord{})
 		}
-		b := &r.Blocks[i]
-		last := dc.block
-		last.ID++
-		last.Stamp++
+		block := &r.Blocks[i]
+
+		// Predict the block from the previous one, and correct the prediction where a flag says so.
+		predicted := dc.block
+		predicted.ID++
+		predicted.Stamp++
 		var head uint64
 		if !c.Decoding {
-			isUnusual := b.Stamp-b.ID != last.Stamp-last.ID || b.State != uint8(protocol.BlockCompleted)
-			head = uint64(b.Size)<<2 | uint64(flagOrZero(b.ID != last.ID, 1)|flagOrZero(isUnusual, 2))
+			isUnusual := block.Stamp-block.ID != predicted.Stamp-predicted.ID ||
+				block.State != uint8(protocol.BlockCompleted)
+			flags := flagOrZero(block.ID != predicted.ID, 1) | flagOrZero(isUnusual, 2)
+			head = uint64(block.Size)<<2 | uint64(flags)
 		}
 		op.EncodeOrDecodeUint(c, &head)
+
 		if head&1 != 0 {
-			id := last.ID
-			encodeOrDecodeDelta(c, &id, b.ID)
-			last.Stamp += id - last.ID
-			last.ID = id
+			id := predicted.ID
+			encodeOrDecodeDelta(c, &id, block.ID)
+			predicted.Stamp += id - predicted.ID
+			predicted.ID = id
 		}
-		last.State = uint8(protocol.BlockCompleted)
+		predicted.State = uint8(protocol.BlockCompleted)
 		if head&2 != 0 {
-			encodeOrDecodeDelta(c, &last.Stamp, b.Stamp)
-			last.State = b.State
-			op.EncodeOrDecodeUint(c, &last.State)
+			encodeOrDecodeDelta(c, &predicted.Stamp, block.Stamp)
+			predicted.State = block.State
+			op.EncodeOrDecodeUint(c, &predicted.State)
 		}
-		last.Size = int64(head >> 2)
-		*b, dc.block = last, last
+
+		predicted.Size = int64(head >> 2)
+		*block, dc.block = predicted, predicted
 	}
 }

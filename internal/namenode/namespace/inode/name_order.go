@@ -18,6 +18,7 @@ func compareNames(a, b []byte) int {
 		}
 		a, b = a[8:], b[8:]
 	}
+
 	for i := range min(len(a), len(b)) {
 		if a[i] != b[i] {
 			return cmp.Compare(int8(a[i]), int8(b[i]))

@@ -13,87 +13,100 @@ import (
 // pendingTruncate is the target length plus one if the file is opened for a truncate, and otherwise
 // 0.
 func (e Editor) OpenForWriting(holder, machine string, pendingTruncate int64) {
-	s, file := e.tree, e.slot
-	s.moveBlockOutOfInode(file)
-	in := s.inodes.mutableInode(file)
-	i := s.writers.Alloc()
-	w := s.writers.MutableAt(i)
-	*w = fileWriter{file: file, tail: in.blocksOrChildrenIndex(), machine: s.strings.intern(machine), truncate: pendingTruncate}
-	s.strings.addRef(w.machine)
-	in.setBlocksOrChildrenIndex(i)
+	tr, file := e.tree, e.slot
+	tr.moveBlockOutOfInode(file)
+	in := tr.inodes.mutableInode(file)
+
+	writerSlot := tr.writers.Alloc()
+	writer := tr.writers.MutableAt(writerSlot)
+	*writer = fileWriter{
+		file:     file,
+		tail:     in.blocksOrChildrenIndex(),
+		machine:  tr.strings.intern(machine),
+		truncate: pendingTruncate,
+	}
+	tr.strings.addRef(writer.machine)
+
+	in.setBlocksOrChildrenIndex(writerSlot)
 	in.setFlag(FlagOpen, true)
-	s.openFileIDs.add(in.id)
-	s.addFileToLease(i, holder)
-	s.sum.Add(s.hashOpenFileWriter(s.writers.At(i)))
+	tr.openFileIDs.add(in.id)
+	tr.addFileToLease(writerSlot, holder)
+	tr.sum.Add(tr.hashOpenFileWriter(tr.writers.At(writerSlot)))
 }
 
 // addFileToLease adds an open file to holder's lease, creating the lease if necessary. As in HDFS,
 // one lease covers all of a client's files.
 func (tr *Tree) addFileToLease(writerSlot uint32, holder string) {
-	l, ok := tr.leaseByHolder[holder]
+	leaseSlot, ok := tr.leaseByHolder[holder]
 	if !ok {
 		holder = string(append([]byte(nil), holder...))
-		l = tr.leases.Alloc()
-		*tr.leases.MutableAt(l) = lease{holder: holder, hash: HashString(holder)}
-		tr.leaseByHolder[holder] = l
+		leaseSlot = tr.leases.Alloc()
+		*tr.leases.MutableAt(leaseSlot) = lease{holder: holder, hash: HashString(holder)}
+		tr.leaseByHolder[holder] = leaseSlot
 	}
-	le := tr.leases.MutableAt(l)
-	le.files++
-	w := tr.writers.MutableAt(writerSlot)
-	w.lease = l
-	w.prev = writerSlot
-	w.next = writerSlot
-	if le.first == 0 {
-		le.first = writerSlot
+
+	held := tr.leases.MutableAt(leaseSlot)
+	held.files++
+	writer := tr.writers.MutableAt(writerSlot)
+	writer.lease = leaseSlot
+	writer.prev = writerSlot
+	writer.next = writerSlot
+	if held.first == 0 {
+		held.first = writerSlot
 		return
 	}
-	first := tr.writers.MutableAt(le.first)
-	w.prev, w.next = first.prev, le.first
+
+	// Insert the writer at the end of the lease's circular list.
+	first := tr.writers.MutableAt(held.first)
+	writer.prev, writer.next = first.prev, held.first
 	tr.writers.MutableAt(first.prev).next = writerSlot
-	tr.writers.MutableAt(le.first).prev = writerSlot
+	tr.writers.MutableAt(held.first).prev = writerSlot
 }
 
 // removeFileFromLease removes an open file from its lease, and frees the lease if it is then empty.
 func (tr *Tree) removeFileFromLease(writerSlot uint32) {
-	w := *tr.writers.At(writerSlot)
-	le := tr.leases.MutableAt(w.lease)
-	le.files--
-	if le.files == 0 {
-		delete(tr.leaseByHolder, le.holder)
-		tr.leases.FreeSlot(w.lease)
+	writer := *tr.writers.At(writerSlot)
+	held := tr.leases.MutableAt(writer.lease)
+	held.files--
+	if held.files == 0 {
+		delete(tr.leaseByHolder, held.holder)
+		tr.leases.FreeSlot(writer.lease)
 		return
 	}
-	tr.writers.MutableAt(w.prev).next = w.next
-	tr.writers.MutableAt(w.next).prev = w.prev
-	if le.first == writerSlot {
-		le.first = w.next
+
+	tr.writers.MutableAt(writer.prev).next = writer.next
+	tr.writers.MutableAt(writer.next).prev = writer.prev
+	if held.first == writerSlot {
+		held.first = writer.next
 	}
 }
 
 // CloseAndRemoveFromLease closes a file and removes it from its holder's lease.
 func (e Editor) CloseAndRemoveFromLease() {
-	s, file := e.tree, e.slot
-	in := s.inodes.mutableInode(file)
-	i := in.blocksOrChildrenIndex()
-	w := *s.writers.At(i)
-	s.sum.Sub(s.hashOpenFileWriter(&w))
-	s.removeFileFromLease(i)
-	s.strings.dropRef(w.machine)
-	in.setBlocksOrChildrenIndex(w.tail)
+	tr, file := e.tree, e.slot
+	in := tr.inodes.mutableInode(file)
+	writerSlot := in.blocksOrChildrenIndex()
+	writer := *tr.writers.At(writerSlot)
+
+	tr.sum.Sub(tr.hashOpenFileWriter(&writer))
+	tr.removeFileFromLease(writerSlot)
+	tr.strings.dropRef(writer.machine)
+
+	in.setBlocksOrChildrenIndex(writer.tail)
 	in.setFlag(FlagOpen, false)
-	s.openFileIDs.remove(in.id)
-	s.writers.FreeSlot(i)
+	tr.openFileIDs.remove(in.id)
+	tr.writers.FreeSlot(writerSlot)
 	e.InlineSingleBlock()
 }
 
 // ReassignLease moves an open file to the lease of another holder.
 func (e Editor) ReassignLease(holder string) {
-	s := e.tree
-	w := s.inodes.At(e.slot).blocksOrChildrenIndex()
-	s.sum.Sub(s.hashOpenFileWriter(s.writers.At(w)))
-	s.removeFileFromLease(w)
-	s.addFileToLease(w, holder)
-	s.sum.Add(s.hashOpenFileWriter(s.writers.At(w)))
+	tr := e.tree
+	writerSlot := tr.inodes.At(e.slot).blocksOrChildrenIndex()
+	tr.sum.Sub(tr.hashOpenFileWriter(tr.writers.At(writerSlot)))
+	tr.removeFileFromLease(writerSlot)
+	tr.addFileToLease(writerSlot, holder)
+	tr.sum.Add(tr.hashOpenFileWriter(tr.writers.At(writerSlot)))
 }
 
 // ClearPendingTruncate records that an open file no longer waits for the recovery of a truncated
@@ -146,11 +159,11 @@ func (e Editor) SetRecoveryID(id dfs.GenStamp) {
 
 // updateWriter changes the state of an open file, and keeps the digest current.
 func (e Editor) updateWriter(change func(*fileWriter)) {
-	s := e.tree
-	w := s.writers.MutableAt(s.inodes.At(e.slot).blocksOrChildrenIndex())
-	s.sum.Sub(s.hashOpenFileWriter(w))
-	change(w)
-	s.sum.Add(s.hashOpenFileWriter(w))
+	tr := e.tree
+	writer := tr.writers.MutableAt(tr.inodes.At(e.slot).blocksOrChildrenIndex())
+	tr.sum.Sub(tr.hashOpenFileWriter(writer))
+	change(writer)
+	tr.sum.Add(tr.hashOpenFileWriter(writer))
 }
 
 // Pipeline returns the DataNodes that a block of an open file is being written to, or nil if they
@@ -207,24 +220,24 @@ func (tr *Tree) LeaseHolders() []string { return slices.Sorted(maps.Keys(tr.leas
 
 // NumLeasedFiles returns the number of files that holder has open.
 func (tr *Tree) NumLeasedFiles(holder string) int {
-	l, ok := tr.leaseByHolder[holder]
+	leaseSlot, ok := tr.leaseByHolder[holder]
 	if !ok {
 		return 0
 	}
-	return int(tr.leases.At(l).files)
+	return int(tr.leases.At(leaseSlot).files)
 }
 
 // ForEachLeasedFile calls fn with the ID of each file that holder has open, in no particular order.
 func (tr *Tree) ForEachLeasedFile(holder string, fn func(dfs.InodeID)) {
-	l, ok := tr.leaseByHolder[holder]
+	leaseSlot, ok := tr.leaseByHolder[holder]
 	if !ok {
 		return
 	}
-	lease := tr.leases.At(l)
-	i := lease.first
-	for range lease.files {
-		w := tr.writers.At(i)
-		fn(dfs.InodeID(tr.inodes.At(w.file).id))
-		i = w.next
+	held := tr.leases.At(leaseSlot)
+	writerSlot := held.first
+	for range held.files {
+		writer := tr.writers.At(writerSlot)
+		fn(dfs.InodeID(tr.inodes.At(writer.file).id))
+		writerSlot = writer.next
 	}
 }

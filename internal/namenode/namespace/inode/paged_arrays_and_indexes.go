@@ -54,9 +54,9 @@ func (p *PagedArray[T]) MutableAt(i uint32) *T {
 // copyPageIfShared copies a page if a checkpoint view may be reading it, so it can be modified.
 func (p *PagedArray[T]) copyPageIfShared(pageIndex uint32) {
 	if p.views > 0 {
-		c := new(page[T])
-		*c = *p.list[pageIndex]
-		p.list[pageIndex] = c
+		copied := new(page[T])
+		*copied = *p.list[pageIndex]
+		p.list[pageIndex] = copied
 	}
 	p.pageEpoch[pageIndex] = p.epoch
 }
@@ -75,7 +75,9 @@ func (p *PagedArray[T]) appendLoadedPages(numUsed uint32, pages []*page[T]) uint
 	base := uint32(len(p.list)) << pageBits
 	p.appendPages(pages...)
 	p.Next = uint32(len(p.list)) << pageBits
-	for i := p.Next - 1; i >= base+numUsed; i-- { // push the slots in reverse, so that the lowest is reused first
+
+	// Push the slots in reverse, so that the lowest is reused first.
+	for i := p.Next - 1; i >= base+numUsed; i-- {
 		p.free = append(p.free, i)
 	}
 	return base
@@ -88,6 +90,7 @@ func (p *PagedArray[T]) Alloc() uint32 {
 		p.free = p.free[:n-1]
 		return i
 	}
+
 	if p.Next == 0 {
 		p.Next = 1
 	}
@@ -168,26 +171,29 @@ func (a *nameArena) nameAt(ref uint32, n int) []byte {
 // then the unused end of a loaded page, then the end of the arena. A name never spans two pages.
 func (a *nameArena) allocSpace(n uint32) uint32 {
 	if n < uint32(len(a.free)) && len(a.free[n]) > 0 {
-		l := a.free[n]
-		a.free[n] = l[:len(l)-1]
-		return l[len(l)-1]
+		freed := a.free[n]
+		a.free[n] = freed[:len(freed)-1]
+		return freed[len(freed)-1]
 	}
-	if k := len(a.tails); k > 0 {
-		t := &a.tails[k-1]
-		if t.n >= n {
-			at := t.at
-			t.at, t.n = t.at+n, t.n-n
+
+	if numTails := len(a.tails); numTails > 0 {
+		tail := &a.tails[numTails-1]
+		if tail.n >= n {
+			at := tail.at
+			tail.at, tail.n = tail.at+n, tail.n-n
 			return at
 		}
-		a.tails = a.tails[:k-1]
+		a.tails = a.tails[:numTails-1]
 	}
+
 	if left := uint32(nameUnits) - a.next&(nameUnits-1); left < n {
 		a.next += left
 	}
 	at := a.next
 	a.next += n
 	if at>>nameBits >= uint32(len(a.list)) {
-		a.list, a.pageEpoch = append(a.list, new(namePage)), append(a.pageEpoch, a.epoch)
+		a.list = append(a.list, new(namePage))
+		a.pageEpoch = append(a.pageEpoch, a.epoch)
 	}
 	return at
 }
@@ -198,14 +204,15 @@ func (a *nameArena) storeName(name string) uint32 {
 		return 0
 	}
 	ref := a.allocSpace(allocationUnitsForName(len(name)))
-	if k := ref >> nameBits; a.pageEpoch[k] != a.epoch {
+	if pageIndex := ref >> nameBits; a.pageEpoch[pageIndex] != a.epoch {
 		if a.views > 0 {
-			c := new(namePage)
-			*c = *a.list[k]
-			a.list[k] = c
+			copied := new(namePage)
+			*copied = *a.list[pageIndex]
+			a.list[pageIndex] = copied
 		}
-		a.pageEpoch[k] = a.epoch
+		a.pageEpoch[pageIndex] = a.epoch
 	}
+
 	copy(a.list[ref>>nameBits].b[int(ref&(nameUnits-1))*nameUnitBytes:], name)
 	return ref
 }
@@ -213,11 +220,11 @@ func (a *nameArena) storeName(name string) uint32 {
 // freeName frees a name's space without clearing its bytes.
 func (a *nameArena) freeName(ref uint32, nameLen int) {
 	if nameLen > 0 {
-		u := allocationUnitsForName(nameLen)
-		for uint32(len(a.free)) <= u {
+		units := allocationUnitsForName(nameLen)
+		for uint32(len(a.free)) <= units {
 			a.free = append(a.free, nil)
 		}
-		a.free[u] = append(a.free[u], ref)
+		a.free[units] = append(a.free[units], ref)
 	}
 }
 
@@ -225,7 +232,8 @@ func (a *nameArena) freeName(ref uint32, nameLen int) {
 // in the arena. usedUnits is the space that the names occupy, in 2-byte units.
 func (a *nameArena) appendPages(usedUnits uint32, pages []*namePage) uint32 {
 	base := uint32(len(a.list)) << nameBits
-	a.list, a.pageEpoch = append(a.list, pages...), append(a.pageEpoch, make([]uint32, len(pages))...)
+	a.list = append(a.list, pages...)
+	a.pageEpoch = append(a.pageEpoch, make([]uint32, len(pages))...)
 	a.next = uint32(len(a.list)) << nameBits
 	if left := a.next - base - usedUnits; len(pages) > 0 && left > 0 {
 		a.tails = append(a.tails, unitRange{base + usedUnits, left})
@@ -289,28 +297,29 @@ func (s *hashSegment) firstProbeIndex(tag uint32) int {
 // Insert adds an inode to the table. hash is the HashName of its parent and name.
 func (t *NameTable) Insert(hash uint64, inodeSlot uint32) {
 	t.allocSegments()
-	g := &t.segments[hash>>(64-SegmentBits)]
-	if g.used*20 >= len(g.slot)*17 { // grow this hash table once it is 85% full
-		g.resize(max(minSegmentLen, len(g.slot)+len(g.slot)/8))
+	segment := &t.segments[hash>>(64-SegmentBits)]
+	if segment.used*20 >= len(segment.slot)*17 { // grow this hash table once it is 85% full
+		segment.resize(max(minSegmentLen, len(segment.slot)+len(segment.slot)/8))
 	}
-	g.insertEntry(hash<<32 | uint64(inodeSlot))
-	g.used++
+	segment.insertEntry(hash<<32 | uint64(inodeSlot))
+	segment.used++
 }
 
 // Find calls match for each inode slot stored under the hash, and returns the first that matches,
 // or 0.
 func (t *NameTable) Find(hash uint64, match func(slot uint32) bool) uint32 {
-	g := &t.segments[hash>>(64-SegmentBits)]
-	if len(g.slot) == 0 {
+	segment := &t.segments[hash>>(64-SegmentBits)]
+	if len(segment.slot) == 0 {
 		return 0
 	}
-	for i := g.firstProbeIndex(uint32(hash)); g.slot[i] != 0; {
-		e := g.slot[i]
-		if uint32(e>>32) == uint32(hash) && match(uint32(e)) {
-			return uint32(e)
+
+	for i := segment.firstProbeIndex(uint32(hash)); segment.slot[i] != 0; {
+		entry := segment.slot[i]
+		if uint32(entry>>32) == uint32(hash) && match(uint32(entry)) {
+			return uint32(entry)
 		}
 		i++
-		if i == len(g.slot) {
+		if i == len(segment.slot) {
 			i = 0
 		}
 	}
@@ -318,23 +327,23 @@ func (t *NameTable) Find(hash uint64, match func(slot uint32) bool) uint32 {
 }
 
 // insertEntry stores an entry in the hash table, which must not be full.
-func (s *hashSegment) insertEntry(e uint64) {
-	i := s.firstProbeIndex(uint32(e >> 32))
+func (s *hashSegment) insertEntry(entry uint64) {
+	i := s.firstProbeIndex(uint32(entry >> 32))
 	for s.slot[i] != 0 {
 		i++
 		if i == len(s.slot) {
 			i = 0
 		}
 	}
-	s.slot[i] = e
+	s.slot[i] = entry
 }
 
 func (s *hashSegment) resize(n int) {
 	old := s.slot
 	s.slot = make([]uint64, n)
-	for _, e := range old {
-		if e != 0 {
-			s.insertEntry(e)
+	for _, entry := range old {
+		if entry != 0 {
+			s.insertEntry(entry)
 		}
 	}
 }
@@ -342,15 +351,16 @@ func (s *hashSegment) resize(n int) {
 // reserveCapacity sizes the table for n entries, so that loading an image does not grow it
 // repeatedly. It does nothing for a small n.
 func (t *NameTable) reserveCapacity(n int) {
-	per := n >> SegmentBits
-	if per == 0 {
+	perSegment := n >> SegmentBits
+	if perSegment == 0 {
 		return
 	}
+
 	t.allocSegments()
-	per += per/4 + minSegmentLen
+	perSegment += perSegment/4 + minSegmentLen
 	for i := range t.segments {
-		if len(t.segments[i].slot) < per {
-			t.segments[i].resize(per)
+		if len(t.segments[i].slot) < perSegment {
+			t.segments[i].resize(perSegment)
 		}
 	}
 }
@@ -362,12 +372,12 @@ func (t *NameTable) reserveCapacity(n int) {
 //	before     a b c d       remove a
 //	after      b c . d       b and c move up; d stays at its home
 func (t *NameTable) Remove(hash uint64, inodeSlot uint32) {
-	g := &t.segments[hash>>(64-SegmentBits)]
-	n := len(g.slot)
+	segment := &t.segments[hash>>(64-SegmentBits)]
+	n := len(segment.slot)
 	want := hash<<32 | uint64(inodeSlot)
-	i := g.firstProbeIndex(uint32(hash))
-	for g.slot[i] != want {
-		if g.slot[i] == 0 {
+	i := segment.firstProbeIndex(uint32(hash))
+	for segment.slot[i] != want {
+		if segment.slot[i] == 0 {
 			return
 		}
 		i++
@@ -375,7 +385,9 @@ func (t *NameTable) Remove(hash uint64, inodeSlot uint32) {
 			i = 0
 		}
 	}
-	g.used--
+
+	segment.used--
+
 	// Position i is empty. Move each later entry into it, unless that would put the entry before
 	// its first probe position, where a lookup would miss it. The entry's old position is then
 	// empty.
@@ -384,17 +396,17 @@ func (t *NameTable) Remove(hash uint64, inodeSlot uint32) {
 		if j == n {
 			j = 0
 		}
-		e := g.slot[j]
-		if e == 0 {
+		entry := segment.slot[j]
+		if entry == 0 {
 			break
 		}
-		h := g.firstProbeIndex(uint32(e >> 32))
+		home := segment.firstProbeIndex(uint32(entry >> 32))
 		// The unsigned distances wrap around, which orders them as distances modulo n would.
-		if uint(j-h) >= uint(j-i) {
-			g.slot[i], i = e, j
+		if uint(j-home) >= uint(j-i) {
+			segment.slot[i], i = entry, j
 		}
 	}
-	g.slot[i] = 0
+	segment.slot[i] = 0
 }
 
 // LookupChild returns the slot of the named child of dir, or 0.
@@ -403,21 +415,23 @@ func (t *NameTable) Remove(hash uint64, inodeSlot uint32) {
 // reads one.
 func (tr *Tree) LookupChild(dir uint32, name string) uint32 {
 	hash := HashName(tr.seed, dir, name)
-	g := &tr.names.segments[hash>>(64-SegmentBits)]
-	n := len(g.slot)
+	segment := &tr.names.segments[hash>>(64-SegmentBits)]
+	n := len(segment.slot)
 	if n == 0 {
 		return 0
 	}
+
 	tag := uint32(hash)
-	for i := g.firstProbeIndex(tag); ; {
-		e := g.slot[i]
-		if e == 0 {
+	for i := segment.firstProbeIndex(tag); ; {
+		entry := segment.slot[i]
+		if entry == 0 {
 			return 0
 		}
-		if uint32(e>>32) == tag {
-			in := tr.inodes.At(uint32(e))
-			if in.parent == dir && int(in.nameLen()) == len(name) && string(tr.arena.nameAt(in.name, len(name))) == name {
-				return uint32(e)
+		if uint32(entry>>32) == tag {
+			in := tr.inodes.At(uint32(entry))
+			if in.parent == dir && in.nameLen() == len(name) &&
+				string(tr.arena.nameAt(in.name, len(name))) == name {
+				return uint32(entry)
 			}
 		}
 		i++

@@ -15,6 +15,7 @@ func (tr *Tree) addQuotaUsage(dir uint32, inodes, bytes int64) {
 	if inodes == 0 && bytes == 0 {
 		return
 	}
+
 	var in *Inode
 	for ; dir != 0; dir = in.parent {
 		in = tr.inodes.mutableInode(dir)
@@ -24,19 +25,24 @@ func (tr *Tree) addQuotaUsage(dir uint32, inodes, bytes int64) {
 		if !in.HasFlag(FlagQuota) {
 			continue
 		}
-		q, _ := tr.features.quotas.Get(in.id)
-		tr.sum.Sub(hashQuota(in.id, q))
-		q.NSUsed += inodes
-		q.DSUsed += bytes
-		tr.features.quotas.Set(in.id, q)
-		tr.sum.Add(hashQuota(in.id, q))
+
+		quota, _ := tr.features.quotas.Get(in.id)
+		tr.sum.Sub(hashQuota(in.id, quota))
+		quota.NSUsed += inodes
+		quota.DSUsed += bytes
+		tr.features.quotas.Set(in.id, quota)
+		tr.sum.Add(hashQuota(in.id, quota))
 	}
 }
 
 // VerifyQuotaForFileGrowth returns an error if growing a file by extraBytes would exceed a quota.
 func (tr *Tree) VerifyQuotaForFileGrowth(fileSlot uint32, extraBytes int64) error {
 	in := tr.inodes.At(fileSlot)
-	return tr.VerifyQuota(in.parent, QuotaDelta{DS: extraBytes * int64(in.Replication()), Types: tr.StorageTypeUsageOfFileGrowth(fileSlot, extraBytes)}, 0)
+	delta := QuotaDelta{
+		DS:    extraBytes * int64(in.Replication()),
+		Types: tr.StorageTypeUsageOfFileGrowth(fileSlot, extraBytes),
+	}
+	return tr.VerifyQuota(in.parent, delta, 0)
 }
 
 // VerifyQuota returns an error if adding delta would exceed a quota of dir or an ancestor. For a
@@ -52,7 +58,8 @@ func (tr *Tree) VerifyQuota(dir uint32, delta QuotaDelta, srcDir uint32) error {
 	if !tr.HasStorageTypeQuotas() && (tr.features.quotas.Len() == 0 || delta.NS <= 0 && delta.DS <= 0) {
 		return nil
 	}
-	ns, ds := delta.NS, delta.DS
+
+	inodes, bytes := delta.NS, delta.DS
 	for ; dir != 0; dir = tr.inodes.At(dir).parent {
 		in := tr.inodes.At(dir)
 		if srcDir != 0 && tr.IsAncestorOrSelf(dir, srcDir) {
@@ -61,18 +68,23 @@ func (tr *Tree) VerifyQuota(dir uint32, delta QuotaDelta, srcDir uint32) error {
 		if in.group&(FlagQuota|flagTypeQuota) == 0 {
 			continue
 		}
-		q, ok := tr.features.quotas.Get(in.id)
+
+		quota, ok := tr.features.quotas.Get(in.id)
 		if !ok {
-			q = Quota{NSLimit: -1, DSLimit: -1}
+			quota = Quota{NSLimit: -1, DSLimit: -1}
 		}
-		if ns > 0 && q.NSLimit >= 0 && q.NSUsed+ns > q.NSLimit {
-			return dfs.Errorf(dfs.NSQuotaExceeded, "The NameSpace quota (directories and files) of directory %s is exceeded: quota=%d file count=%d",
-				tr.FullPath(dir), q.NSLimit, q.NSUsed+ns)
+		if inodes > 0 && quota.NSLimit >= 0 && quota.NSUsed+inodes > quota.NSLimit {
+			return dfs.Errorf(dfs.NSQuotaExceeded,
+				"The NameSpace quota (directories and files) of directory %s is exceeded: quota=%d file count=%d",
+				tr.FullPath(dir), quota.NSLimit, quota.NSUsed+inodes)
 		}
-		if ds > 0 && q.DSLimit >= 0 && q.DSUsed+ds > q.DSLimit {
-			return dfs.Errorf(dfs.DSQuotaExceeded, "The DiskSpace quota of %s is exceeded: quota = %d B = %s but diskspace consumed = %d B = %s",
-				tr.FullPath(dir), q.DSLimit, formatBinarySize(q.DSLimit), q.DSUsed+ds, formatBinarySize(q.DSUsed+ds))
+		if bytes > 0 && quota.DSLimit >= 0 && quota.DSUsed+bytes > quota.DSLimit {
+			return dfs.Errorf(dfs.DSQuotaExceeded,
+				"The DiskSpace quota of %s is exceeded: quota = %d B = %s but diskspace consumed = %d B = %s",
+				tr.FullPath(dir), quota.DSLimit, formatBinarySize(quota.DSLimit),
+				quota.DSUsed+bytes, formatBinarySize(quota.DSUsed+bytes))
 		}
+
 		if in.HasFlag(flagTypeQuota) {
 			if err := tr.verifyStorageTypeQuota(dir, &delta.Types); err != nil {
 				return err
@@ -98,7 +110,8 @@ type Quota struct {
 
 // hashQuota returns a directory quota's contribution to the namespace digest.
 func hashQuota(inodeID uint64, q Quota) SetHash {
-	return HashRecordForDigest(tagQuota, inodeID, uint64(q.NSLimit), uint64(q.DSLimit), uint64(q.NSUsed), uint64(q.DSUsed), 0)
+	return HashRecordForDigest(tagQuota, inodeID,
+		uint64(q.NSLimit), uint64(q.DSLimit), uint64(q.NSUsed), uint64(q.DSUsed), 0)
 }
 
 // QuotaDelta is the quota usage that an op adds to a directory.
@@ -112,10 +125,12 @@ func formatBinarySize(n int64) string {
 	if n < 1024 {
 		return fmt.Sprintf("%d B", n)
 	}
+
 	unit, shift := 0, 10
 	for unit < 5 && n>>(shift+10) > 0 {
 		unit, shift = unit+1, shift+10
 	}
+
 	if n&(1<<shift-1) == 0 {
 		return fmt.Sprintf("%d %cB", n>>shift, "KMGTPE"[unit])
 	}
@@ -131,29 +146,31 @@ func (tr *Tree) HasQuotas() bool { return tr.features.quotas.Len() > 0 || tr.Has
 // SetQuota sets a directory's namespace and storage space quotas; -1 means no limit. Every
 // directory already counts its usage, so no subtree walk is needed.
 func (e Editor) SetQuota(nsLimit, dsLimit int64) {
-	s := e.tree
-	in := s.inodes.mutableInode(e.slot)
-	old, had := s.features.quotas.Delete(in.id)
+	tr := e.tree
+	in := tr.inodes.mutableInode(e.slot)
+	old, had := tr.features.quotas.Delete(in.id)
 	if had {
-		s.sum.Sub(hashQuota(in.id, old))
+		tr.sum.Sub(hashQuota(in.id, old))
 	}
+
 	limited := nsLimit >= 0 || dsLimit >= 0
 	in.setFlag(FlagQuota, limited)
 	if !limited {
 		return
 	}
-	q := Quota{NSLimit: nsLimit, DSLimit: dsLimit}
-	q.NSUsed, q.DSUsed = s.QuotaUsage(e.slot)
-	s.features.quotas.Set(in.id, q)
-	s.sum.Add(hashQuota(in.id, q))
+
+	quota := Quota{NSLimit: nsLimit, DSLimit: dsLimit}
+	quota.NSUsed, quota.DSUsed = tr.QuotaUsage(e.slot)
+	tr.features.quotas.Set(in.id, quota)
+	tr.sum.Add(hashQuota(in.id, quota))
 }
 
 // addSubtreeQuotaUsage adds the usage of the subtree at slot to the quotas of dir and its
 // ancestors. sign is 1 to add it, or -1 to subtract it.
 func (tr *Tree) addSubtreeQuotaUsage(dir, slot uint32, sign int64) {
-	ns, ds := tr.QuotaUsage(slot)
-	tr.addQuotaUsage(dir, sign*ns, sign*ds)
-	if ds != 0 && tr.HasStorageTypeQuotas() {
+	inodes, bytes := tr.QuotaUsage(slot)
+	tr.addQuotaUsage(dir, sign*inodes, sign*bytes)
+	if bytes != 0 && tr.HasStorageTypeQuotas() {
 		tr.chargeSubtreeToStorageTypeQuotas(dir, slot, sign)
 	}
 }

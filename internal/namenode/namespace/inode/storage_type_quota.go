@@ -35,8 +35,9 @@ func (tr *Tree) nearestStorageTypeQuota(dir uint32) uint32 {
 // MovesStorageTypeUsage reports whether a rename from one directory to another can change the usage
 // of a storage type quota.
 func (tr *Tree) MovesStorageTypeUsage(from, to uint32) bool {
-	return tr.HasStorageTypeQuotas() && (tr.nearestStorageTypeQuota(from) != tr.nearestStorageTypeQuota(to) ||
-		tr.InheritedStoragePolicy(from) != tr.InheritedStoragePolicy(to))
+	return tr.HasStorageTypeQuotas() &&
+		(tr.nearestStorageTypeQuota(from) != tr.nearestStorageTypeQuota(to) ||
+			tr.InheritedStoragePolicy(from) != tr.InheritedStoragePolicy(to))
 }
 
 // StorageTypeUsageUnderPolicy returns the bytes that a subtree uses on each storage type if it
@@ -46,18 +47,20 @@ func (tr *Tree) StorageTypeUsageUnderPolicy(slot uint32, policy uint8) (use dfs.
 		slot      uint32
 		inherited uint8
 	}
+
 	for stack := []frame{{slot, policy}}; len(stack) > 0; {
-		p := stack[len(stack)-1]
+		top := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
-		in := tr.inodes.At(p.slot)
-		if own := in.StoragePolicy(); own != dfs.PolicyUnspecified && p.slot != slot {
-			p.inherited = own
+		in := tr.inodes.At(top.slot)
+		if own := in.StoragePolicy(); own != dfs.PolicyUnspecified && top.slot != slot {
+			top.inherited = own
 		}
+
 		if in.IsFile() {
-			AddFileStorageTypeUsage(&use, p.inherited, tr.FileBytesPerReplica(p.slot), in.Redundancy())
+			AddFileStorageTypeUsage(&use, top.inherited, tr.FileBytesPerReplica(top.slot), in.Redundancy())
 		} else if in.body.low != 0 { // skip subdirectories that consume no space
 			tr.dirs.forEachChild(in.blocksOrChildrenIndex(), func(child uint32) bool {
-				stack = append(stack, frame{child, p.inherited})
+				stack = append(stack, frame{child, top.inherited})
 				return true
 			})
 		}
@@ -65,7 +68,8 @@ func (tr *Tree) StorageTypeUsageUnderPolicy(slot uint32, policy uint8) (use dfs.
 	return use
 }
 
-// storageTypeUsageInDir returns the bytes that a subtree uses on each storage type as a child of dir.
+// storageTypeUsageInDir returns the bytes that a subtree uses on each storage type as a child of
+// dir.
 func (tr *Tree) storageTypeUsageInDir(slot, dir uint32) dfs.TypeSpace {
 	policy := cmp.Or(tr.inodes.At(slot).StoragePolicy(), tr.InheritedStoragePolicy(dir))
 	return tr.StorageTypeUsageUnderPolicy(slot, policy)
@@ -81,7 +85,8 @@ func (tr *Tree) CurrentStorageTypeUsage(slot uint32) dfs.TypeSpace {
 // delta.
 func (tr *Tree) StorageTypeUsageOfFileGrowth(fileSlot uint32, delta int64) (use dfs.TypeSpace) {
 	if tr.HasStorageTypeQuotas() {
-		AddFileStorageTypeUsage(&use, tr.InheritedStoragePolicy(fileSlot), delta, tr.inodes.At(fileSlot).Redundancy())
+		policy := tr.InheritedStoragePolicy(fileSlot)
+		AddFileStorageTypeUsage(&use, policy, delta, tr.inodes.At(fileSlot).Redundancy())
 	}
 	return use
 }
@@ -93,8 +98,8 @@ func (tr *Tree) chargeSubtreeToStorageTypeQuotas(dir, slot uint32, sign int64) {
 		return
 	}
 	use := tr.storageTypeUsageInDir(slot, dir)
-	for k := range use {
-		use[k] *= sign
+	for i := range use {
+		use[i] *= sign
 	}
 	tr.addStorageTypeQuotaUsage(dir, use)
 }
@@ -109,9 +114,9 @@ func (tr *Tree) addStorageTypeQuotaUsage(dir uint32, delta dfs.TypeSpace) {
 		if !in.HasFlag(flagTypeQuota) {
 			continue
 		}
-		q, _ := tr.features.typeQuotas.Get(in.id)
-		q.Used = q.Used.Plus(delta)
-		tr.putStorageTypeQuota(dir, q)
+		quota, _ := tr.features.typeQuotas.Get(in.id)
+		quota.Used = quota.Used.Plus(delta)
+		tr.putStorageTypeQuota(dir, quota)
 	}
 }
 
@@ -121,51 +126,55 @@ func (tr *Tree) findDirsWithStorageTypeQuota(slot uint32) []uint32 {
 	if tr.features.typeQuotas.Len() == 0 {
 		return nil
 	}
-	var list []uint32
+
+	var dirs []uint32
 	tr.features.typeQuotas.Scan(func(id uint64, _ TypeQuota) bool {
-		if t := tr.byID.Get(id); tr.IsAncestorOrSelf(slot, t) {
-			list = append(list, t)
+		if dir := tr.byID.Get(id); tr.IsAncestorOrSelf(slot, dir) {
+			dirs = append(dirs, dir)
 		}
 		return true
 	})
-	return list
+	return dirs
 }
 
 // dropStorageTypeQuotasInSubtree removes the storage type quotas from a subtree being deleted. Once
 // detached, its files inherit no storage policy, so their usage could not be tracked.
 func (tr *Tree) dropStorageTypeQuotasInSubtree(slot uint32) {
-	for _, t := range tr.findDirsWithStorageTypeQuota(slot) {
-		tr.putStorageTypeQuota(t, TypeQuota{Limit: NoTypeLimits})
+	for _, dir := range tr.findDirsWithStorageTypeQuota(slot) {
+		tr.putStorageTypeQuota(dir, TypeQuota{Limit: NoTypeLimits})
 	}
 }
 
-// putStorageTypeQuota replaces a directory's storage type quotas, or removes them if q has no
+// putStorageTypeQuota replaces a directory's storage type quotas, or removes them if quota has no
 // limit.
-func (tr *Tree) putStorageTypeQuota(dir uint32, q TypeQuota) {
+func (tr *Tree) putStorageTypeQuota(dir uint32, quota TypeQuota) {
 	in := tr.inodes.At(dir)
 	if old, ok := tr.features.typeQuotas.Get(in.id); ok {
 		tr.sum.Sub(hashStorageTypeQuota(in.id, old))
 	}
-	set := q.Limit != NoTypeLimits
-	if in.HasFlag(flagTypeQuota) != set {
+
+	limited := quota.Limit != NoTypeLimits
+	if in.HasFlag(flagTypeQuota) != limited {
 		in = tr.inodes.mutableInode(dir)
-		in.setFlag(flagTypeQuota, set)
+		in.setFlag(flagTypeQuota, limited)
 	}
-	if !set {
+
+	if !limited {
 		tr.features.typeQuotas.Delete(in.id)
 		return
 	}
-	tr.features.typeQuotas.Set(in.id, q)
-	tr.sum.Add(hashStorageTypeQuota(in.id, q))
+	tr.features.typeQuotas.Set(in.id, quota)
+	tr.sum.Add(hashStorageTypeQuota(in.id, quota))
 }
 
 // verifyStorageTypeQuota checks that a directory's storage type quotas allow delta more bytes.
 func (tr *Tree) verifyStorageTypeQuota(dir uint32, delta *dfs.TypeSpace) error {
-	q, _ := tr.features.typeQuotas.Get(tr.inodes.At(dir).id)
-	for k, t := range dfs.QuotaTypes {
-		if used := q.Used[k] + delta[k]; delta[k] > 0 && q.Limit[k] >= 0 && used > q.Limit[k] {
-			return dfs.Errorf(dfs.TypeQuotaExceeded, "Quota by storage type : %s on path : %s is exceeded. quota = %s but space consumed = %s",
-				t, tr.FullPath(dir), formatBinarySize(q.Limit[k]), formatBinarySize(used))
+	quota, _ := tr.features.typeQuotas.Get(tr.inodes.At(dir).id)
+	for i, storageType := range dfs.QuotaTypes {
+		if used := quota.Used[i] + delta[i]; delta[i] > 0 && quota.Limit[i] >= 0 && used > quota.Limit[i] {
+			return dfs.Errorf(dfs.TypeQuotaExceeded,
+				"Quota by storage type : %s on path : %s is exceeded. quota = %s but space consumed = %s",
+				storageType, tr.FullPath(dir), formatBinarySize(quota.Limit[i]), formatBinarySize(used))
 		}
 	}
 	return nil
@@ -200,23 +209,25 @@ var policyQuotaTypes = func() (list [256][]int) {
 // storage policy determines which storage type each replica counts toward.
 func AddFileStorageTypeUsage(use *dfs.TypeSpace, policy uint8, bytes int64, r Redundancy) {
 	policy, replication := policyAndReplicationForQuota(policy, r)
-	list := policyQuotaTypes[policy]
-	if len(list) == 0 {
+	types := policyQuotaTypes[policy]
+	if len(types) == 0 {
 		return
 	}
-	n := min(int(replication), len(list))
-	for _, k := range list[:n] {
-		use[k] += bytes
+
+	n := min(int(replication), len(types))
+	for _, typeIndex := range types[:n] {
+		use[typeIndex] += bytes
 	}
-	use[list[len(list)-1]] += bytes * int64(int(replication)-n)
+	use[types[len(types)-1]] += bytes * int64(int(replication)-n)
 }
 
 // hashStorageTypeQuota returns what a directory's storage type quotas add to the namespace digest:
 // the sum of one hash for each storage type that has a limit or is in use.
 func hashStorageTypeQuota(inodeID uint64, q TypeQuota) (total SetHash) {
-	for k, t := range dfs.QuotaTypes {
-		if q.Limit[k] >= 0 || q.Used[k] != 0 {
-			total.Add(HashRecordForDigest(tagTypeQuota, inodeID, uint64(t), uint64(q.Limit[k]), uint64(q.Used[k]), 0, 0))
+	for i, storageType := range dfs.QuotaTypes {
+		if q.Limit[i] >= 0 || q.Used[i] != 0 {
+			total.Add(HashRecordForDigest(tagTypeQuota, inodeID,
+				uint64(storageType), uint64(q.Limit[i]), uint64(q.Used[i]), 0, 0))
 		}
 	}
 	return total
@@ -228,10 +239,11 @@ func hashStorageTypeQuota(inodeID uint64, q TypeQuota) (total SetHash) {
 func (tr *Tree) snapshotOnlyStorageTypeUsage() map[uint32]dfs.TypeSpace {
 	charged, all := map[uint32]dfs.TypeSpace{}, map[uint32]dfs.TypeSpace{}
 	for id := tr.retained.nextAfter(0); id != 0; id = tr.retained.nextAfter(id) {
-		i := tr.byID.Get(id)
-		dir := tr.inodes.At(i).parent
-		charged[dir] = charged[dir].Plus(tr.storageTypeUsageInDir(i, dir))
+		slot := tr.byID.Get(id)
+		dir := tr.inodes.At(slot).parent
+		charged[dir] = charged[dir].Plus(tr.storageTypeUsageInDir(slot, dir))
 	}
+
 	for dir, use := range charged {
 		for ; dir != 0; dir = tr.inodes.At(dir).parent {
 			all[dir] = all[dir].Plus(use)
@@ -245,34 +257,38 @@ func (tr *Tree) snapshotOnlyStorageTypeUsage() map[uint32]dfs.TypeSpace {
 // at and below the inode are recounted, because files there may inherit the new policy.
 func (tr *Tree) withStorageTypeQuotaUpdate(slot uint32, change func()) {
 	parent := tr.inodes.At(slot).parent
-	above := tr.HasStorageTypeQuotaOnPath(parent)
+	hasQuotaAbove := tr.HasStorageTypeQuotaOnPath(parent)
 	var before, after dfs.TypeSpace
-	if above {
+	if hasQuotaAbove {
 		before = tr.CurrentStorageTypeUsage(slot).Plus(tr.snapshotOnlyStorageTypeUsage()[slot])
 	}
+
 	change()
-	if above {
+
+	if hasQuotaAbove {
 		after = tr.CurrentStorageTypeUsage(slot).Plus(tr.snapshotOnlyStorageTypeUsage()[slot])
-		for k := range after {
-			after[k] -= before[k]
+		for i := range after {
+			after[i] -= before[i]
 		}
 		tr.addStorageTypeQuotaUsage(parent, after)
 	}
+
 	tr.recountStorageTypeQuotas(slot)
 }
 
 // recountStorageTypeQuotas recounts the storage type quotas at and below the given inode after a
 // policy change.
 func (tr *Tree) recountStorageTypeQuotas(slot uint32) {
-	list := tr.findDirsWithStorageTypeQuota(slot)
-	if len(list) == 0 {
+	dirs := tr.findDirsWithStorageTypeQuota(slot)
+	if len(dirs) == 0 {
 		return
 	}
+
 	retained := tr.snapshotOnlyStorageTypeUsage()
-	for _, t := range list {
-		q, _ := tr.features.typeQuotas.Get(tr.inodes.At(t).id)
-		q.Used = tr.CurrentStorageTypeUsage(t).Plus(retained[t])
-		tr.putStorageTypeQuota(t, q)
+	for _, dir := range dirs {
+		quota, _ := tr.features.typeQuotas.Get(tr.inodes.At(dir).id)
+		quota.Used = tr.CurrentStorageTypeUsage(dir).Plus(retained[dir])
+		tr.putStorageTypeQuota(dir, quota)
 	}
 }
 
@@ -284,13 +300,13 @@ func (tr *Tree) StorageTypeQuota(inodeID uint64) (TypeQuota, bool) {
 // SetStorageTypeQuotas sets a directory's storage type quotas; -1 means no limit. If the directory
 // had none, it walks the subtree to count the usage.
 func (e Editor) SetStorageTypeQuotas(limits dfs.TypeSpace) {
-	s := e.tree
-	q, had := s.features.typeQuotas.Get(s.inodes.At(e.slot).id)
+	tr := e.tree
+	quota, had := tr.features.typeQuotas.Get(tr.inodes.At(e.slot).id)
 	if !had {
-		q.Used = s.CurrentStorageTypeUsage(e.slot).Plus(s.snapshotOnlyStorageTypeUsage()[e.slot])
+		quota.Used = tr.CurrentStorageTypeUsage(e.slot).Plus(tr.snapshotOnlyStorageTypeUsage()[e.slot])
 	}
-	q.Limit = limits
-	s.putStorageTypeQuota(e.slot, q)
+	quota.Limit = limits
+	tr.putStorageTypeQuota(e.slot, quota)
 }
 
 // SuspendStorageTypeQuotas removes all storage type quotas and returns their limits by inode ID. A
@@ -299,8 +315,8 @@ func (e Editor) SetStorageTypeQuotas(limits dfs.TypeSpace) {
 func (tr *Tree) SuspendStorageTypeQuotas() map[uint64]dfs.TypeSpace {
 	limits := map[uint64]dfs.TypeSpace{}
 	for _, id := range tr.features.typeQuotas.Keys() {
-		q, _ := tr.features.typeQuotas.Get(id)
-		limits[id] = q.Limit
+		quota, _ := tr.features.typeQuotas.Get(id)
+		limits[id] = quota.Limit
 		tr.putStorageTypeQuota(tr.byID.Get(id), TypeQuota{Limit: NoTypeLimits})
 	}
 	return limits
@@ -312,10 +328,12 @@ func (tr *Tree) ResumeStorageTypeQuotas(limits map[uint64]dfs.TypeSpace) {
 	if len(limits) == 0 {
 		return
 	}
+
 	retained := tr.snapshotOnlyStorageTypeUsage()
 	for _, id := range slices.Sorted(maps.Keys(limits)) {
-		if i := tr.LookupLiveInode(dfs.InodeID(id)); i != 0 {
-			tr.putStorageTypeQuota(i, TypeQuota{Limit: limits[id], Used: tr.CurrentStorageTypeUsage(i).Plus(retained[i])})
+		if dir := tr.LookupLiveInode(dfs.InodeID(id)); dir != 0 {
+			used := tr.CurrentStorageTypeUsage(dir).Plus(retained[dir])
+			tr.putStorageTypeQuota(dir, TypeQuota{Limit: limits[id], Used: used})
 		}
 	}
 }

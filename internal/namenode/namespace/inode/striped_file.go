@@ -46,7 +46,8 @@ type ECPolicyEntry struct {
 // hash returns the erasure coding policy's contribution to the namespace digest.
 func (e ECPolicyEntry) hash() SetHash {
 	p := e.Policy
-	return HashRecordForDigest(tagECPolicy, uint64(p.ID), HashString(p.Codec), uint64(p.Data), uint64(p.Parity), uint64(p.CellSize), uint64(e.State))
+	return HashRecordForDigest(tagECPolicy, uint64(p.ID), HashString(p.Codec),
+		uint64(p.Data), uint64(p.Parity), uint64(p.CellSize), uint64(e.State))
 }
 
 // ECPolicyTable lists policies, sorted by ID. Entries are never removed, and the slice is replaced
@@ -105,13 +106,16 @@ func (tr *Tree) PutECPolicy(row ECPolicyEntry) {
 	for at < len(list) && list[at].Policy.ID < row.Policy.ID {
 		at++
 	}
+
 	if at < len(list) && list[at].Policy.ID == row.Policy.ID {
 		tr.sum.Sub(list[at].hash())
 	} else {
 		list = append(list, row)
 		copy(list[at+1:], list[at:])
 	}
-	list[at], tr.ec = row, list
+
+	list[at] = row
+	tr.ec = list
 	tr.sum.Add(row.hash())
 }
 
@@ -124,7 +128,8 @@ func (tr *Tree) MarkECPolicyUsed(id uint8) {
 
 // InheritedECPolicyName returns the EC policy name set on dir or its nearest ancestor, or nil.
 func (tr *Tree) InheritedECPolicyName(dir uint32) []byte {
-	if dir = tr.findNearest(dir, markECPolicy); dir == 0 {
+	dir = tr.findNearest(dir, markECPolicy)
+	if dir == 0 {
 		return nil
 	}
 	return ECPolicyNameInXAttrs(tr.XAttrs(tr.inodes.At(dir).id))
@@ -138,30 +143,30 @@ func (tr *Tree) EffectiveECPolicy(dir uint32) *dfs.ECPolicy {
 	return tr.ec.ByName(tr.InheritedECPolicyName(dir))
 }
 
-// AddECPolicyToFileStatus sets the erasure coding policy in st, the status of the given inode.
+// AddECPolicyToFileStatus sets the erasure coding policy in the status of the given inode.
 // inherited is the policy of the inode's parent, which applies to a directory that has none of its
 // own.
-func (tr *Tree) AddECPolicyToFileStatus(st *dfs.FileStatus, slot uint32, inherited *dfs.ECPolicy) {
+func (tr *Tree) AddECPolicyToFileStatus(status *dfs.FileStatus, slot uint32, inherited *dfs.ECPolicy) {
 	switch in := tr.inodes.At(slot); {
 	case in.IsFile():
-		SetFileStatusECPolicy(st, tr.ec.PolicyForRedundancy(in.Redundancy()))
+		SetFileStatusECPolicy(status, tr.ec.PolicyForRedundancy(in.Redundancy()))
 	case in.HasFlag(FlagXAttr):
-		SetFileStatusECPolicy(st, tr.EffectiveECPolicy(slot))
+		SetFileStatusECPolicy(status, tr.EffectiveECPolicy(slot))
 	default:
-		SetFileStatusECPolicy(st, inherited)
+		SetFileStatusECPolicy(status, inherited)
 	}
 }
 
-// SetFileStatusECPolicy marks st as erasure coded with policy p, unless p is nil. st.StoragePolicy
-// must already be set, because it is replaced if a striped file cannot use it.
-func SetFileStatusECPolicy(st *dfs.FileStatus, p *dfs.ECPolicy) {
-	if p == nil {
+// SetFileStatusECPolicy marks status as erasure coded with policy, unless that is nil.
+// status.StoragePolicy must already be set, because it is replaced if a striped file cannot use it.
+func SetFileStatusECPolicy(status *dfs.FileStatus, policy *dfs.ECPolicy) {
+	if policy == nil {
 		return
 	}
-	st.ECPolicy = p
-	st.Flags |= dfs.FlagErasureCoded
-	if st.Type == dfs.TypeFile {
-		st.StoragePolicy = ApplicableStoragePolicy(st.StoragePolicy, Striped)
+	status.ECPolicy = policy
+	status.Flags |= dfs.FlagErasureCoded
+	if status.Type == dfs.TypeFile {
+		status.StoragePolicy = ApplicableStoragePolicy(status.StoragePolicy, Striped)
 	}
 }
 
@@ -220,12 +225,12 @@ func (tr *Tree) IsValidBlockLength(in *Inode, length int64) bool {
 // block group, because the parity size depends on each group's length.
 func (tr *Tree) stripedFileQuotaBytes(fileSlot uint32) (bytes int64) {
 	in := tr.inodes.At(fileSlot)
-	p := tr.ec.PolicyForRedundancy(in.Redundancy())
+	policy := tr.ec.PolicyForRedundancy(in.Redundancy())
 	tr.WalkBlocks(fileSlot, func(ref uint32) bool {
 		if b := tr.BlockAt(ref); b.State() < protocol.BlockCommitted {
 			bytes += tr.UnderConstructionBlockQuotaBytes(in)
 		} else {
-			bytes += p.SpaceConsumed(b.Size())
+			bytes += policy.SpaceConsumed(b.Size())
 		}
 		return true
 	})

@@ -82,43 +82,47 @@ func (tr *Tree) InodeMetadata(in *Inode) Metadata {
 
 // SetMetadata replaces the attributes of the inode. The owner and group names are copied.
 func (e Editor) SetMetadata(m Metadata) {
-	s := e.tree
-	in := s.inodes.At(e.slot)
-	if s.HasStorageTypeQuotas() && (m.Policy != in.StoragePolicy() || m.Layout != in.PackedBlockSizeAndRedundancy()) {
-		s.withStorageTypeQuotaUpdate(e.slot, func() { s.storeMetadata(e.slot, &m) })
+	tr := e.tree
+	in := tr.inodes.At(e.slot)
+	if tr.HasStorageTypeQuotas() &&
+		(m.Policy != in.StoragePolicy() || m.Layout != in.PackedBlockSizeAndRedundancy()) {
+		tr.withStorageTypeQuotaUpdate(e.slot, func() { tr.storeMetadata(e.slot, &m) })
 		return
 	}
-	s.storeMetadata(e.slot, &m)
+	tr.storeMetadata(e.slot, &m)
 }
 
 // storeMetadata is like SetMetadata but does not update storage type quotas.
-func (tr *Tree) storeMetadata(slot uint32, m *Metadata) {
+func (tr *Tree) storeMetadata(slot uint32, meta *Metadata) {
 	in := tr.inodes.mutableInode(slot)
 	tr.sum.Sub(tr.hashInodeAttrs(in))
-	in.setPerm(m.Mode)
-	if in.StoragePolicy() != m.Policy {
-		in.setStoragePolicy(m.Policy)
+
+	in.setPerm(meta.Mode)
+	if in.StoragePolicy() != meta.Policy {
+		in.setStoragePolicy(meta.Policy)
 		tr.forgetAncestry(slot)
 	}
-	in.setOwner(tr.strings.replaceRef(in.ownerID(), m.Owner))
-	in.setGroup(tr.strings.replaceRef(in.groupID(), m.Group))
-	in.setModTime(m.ModTime)
-	in.setAccessTime(m.AccessTime)
-	if in.IsFile() && in.layout != m.Layout {
+	in.setOwner(tr.strings.replaceRef(in.ownerID(), meta.Owner))
+	in.setGroup(tr.strings.replaceRef(in.groupID(), meta.Group))
+	in.setModTime(meta.ModTime)
+	in.setAccessTime(meta.AccessTime)
+
+	if in.IsFile() && in.layout != meta.Layout {
 		before := tr.SpaceConsumed(slot)
-		in.layout = m.Layout
+		in.layout = meta.Layout
 		tr.addQuotaUsage(in.parent, 0, tr.SpaceConsumed(slot)-before)
 	}
+
 	tr.sum.Add(tr.hashInodeAttrs(in))
 }
 
 // SetModTime sets the inode's modification time in Unix milliseconds.
 func (e Editor) SetModTime(timeMillis int64) {
-	s := e.tree
-	in := s.inodes.mutableInode(e.slot)
-	s.sum.Sub(s.hashInodeAttrs(in))
+	tr := e.tree
+	in := tr.inodes.mutableInode(e.slot)
+	tr.sum.Sub(tr.hashInodeAttrs(in))
 	in.setModTime(timeMillis)
-	s.sum.Add(s.hashInodeAttrs(in))
+	tr.sum.Add(tr.hashInodeAttrs(in))
 }
 
 // SetSnapshotFlag sets or clears an inode's FlagSnapshot, which means that the snapshot tables have
@@ -135,8 +139,10 @@ func (tr *Tree) Format(owner, group string, mode dfs.Mode, timeMillis int64) {
 	tr.counters.NextInode = uint64(dfs.RootInodeID)
 	tr.counters.NextBlock = uint64(dfs.FirstBlockID)
 	tr.counters.NextGenStamp = uint64(dfs.FirstGenStamp)
-	i := tr.allocInode(dfs.TypeDirectory, mode, tr.strings.intern(owner), tr.strings.intern(group), timeMillis)
-	in := tr.inodes.At(i)
+
+	ownerID, groupID := tr.strings.intern(owner), tr.strings.intern(group)
+	slot := tr.allocInode(dfs.TypeDirectory, mode, ownerID, groupID, timeMillis)
+	in := tr.inodes.At(slot)
 	tr.sum.Add(tr.hashInodeLocation(in))
 	tr.sum.Add(tr.hashInodeAttrs(in))
 }
@@ -144,17 +150,19 @@ func (tr *Tree) Format(owner, group string, mode dfs.Mode, timeMillis int64) {
 // allocInode allocates an inode that is in no directory yet, and returns its slot. The caller must
 // add the inode's hash to the namespace digest.
 func (tr *Tree) allocInode(typ dfs.FileType, mode dfs.Mode, owner, group uint32, timeMillis int64) uint32 {
-	i := tr.inodes.Alloc()
-	in := tr.inodes.mutableInode(i)
+	slot := tr.inodes.Alloc()
+	in := tr.inodes.mutableInode(slot)
 	in.id = tr.counters.NextInode
 	tr.counters.NextInode++
+
 	in.mode = uint16(typ) << typeShift
 	in.setPerm(mode)
 	in.owner, in.group = owner, group
 	tr.strings.addRef(owner)
 	tr.strings.addRef(group)
 	in.setModTime(timeMillis)
-	tr.byID.Set(in.id, i)
+	tr.byID.Set(in.id, slot)
+
 	if typ == dfs.TypeDirectory {
 		in.layout = 1
 		in.setBlocksOrChildrenIndex(tr.dirs.allocChildIndex())
@@ -162,7 +170,7 @@ func (tr *Tree) allocInode(typ dfs.FileType, mode dfs.Mode, owner, group uint32,
 	} else {
 		tr.counters.Files++
 	}
-	return i
+	return slot
 }
 
 // A Template describes an inode to create. The inode gets its parent directory's group.
@@ -179,19 +187,22 @@ type Template struct {
 }
 
 // CreateInode creates an inode in dir, with dir's default ACL. The name must not exist in dir.
-func (tr *Tree) CreateInode(dir uint32, name string, t *Template) Editor {
-	i := tr.allocInode(t.Type, t.Mode, tr.strings.intern(t.Owner), tr.inodes.At(dir).groupID(), t.Time)
-	tr.AttachInode(i, dir, name)
-	tr.AdvanceModTime(dir, t.Time)
-	in := tr.inodes.mutableInode(i)
-	if t.Type == dfs.TypeFile {
-		in.setAccessTime(t.Time)
-		in.setStoragePolicy(t.Policy)
-		in.layout = t.Layout
+func (tr *Tree) CreateInode(dir uint32, name string, template *Template) Editor {
+	slot := tr.allocInode(template.Type, template.Mode, tr.strings.intern(template.Owner),
+		tr.inodes.At(dir).groupID(), template.Time)
+	tr.AttachInode(slot, dir, name)
+	tr.AdvanceModTime(dir, template.Time)
+
+	in := tr.inodes.mutableInode(slot)
+	if template.Type == dfs.TypeFile {
+		in.setAccessTime(template.Time)
+		in.setStoragePolicy(template.Policy)
+		in.layout = template.Layout
 	}
-	tr.inheritDefaultACL(dir, i, t.Mode, t.Unmasked)
+
+	tr.inheritDefaultACL(dir, slot, template.Mode, template.Unmasked)
 	tr.sum.Add(tr.hashInodeAttrs(in))
-	return Editor{tr, i}
+	return Editor{tr, slot}
 }
 
 // CreateParentlessFile creates an empty file that is in no directory, to keep the blocks removed
@@ -199,13 +210,13 @@ func (tr *Tree) CreateInode(dir uint32, name string, t *Template) Editor {
 // storage policy.
 func (tr *Tree) CreateParentlessFile(templateSlot uint32) Editor {
 	from := tr.inodes.At(templateSlot)
-	i := tr.allocInode(dfs.TypeFile, from.Perm(), from.ownerID(), from.groupID(), from.ModTime())
-	in := tr.inodes.mutableInode(i)
+	slot := tr.allocInode(dfs.TypeFile, from.Perm(), from.ownerID(), from.groupID(), from.ModTime())
+	in := tr.inodes.mutableInode(slot)
 	in.layout = from.layout
 	in.setStoragePolicy(tr.InheritedStoragePolicy(templateSlot))
 	in.setFlag(FlagDetached, true)
 	tr.sum.Add(tr.hashInodeAttrs(in))
-	return Editor{tr, i}
+	return Editor{tr, slot}
 }
 
 // AttachInode makes an inode that is in no directory a child of dir, with the given name.
@@ -217,19 +228,22 @@ func (tr *Tree) AttachInode(slot, dir uint32, name string) {
 // linkInode is AttachInode without the quota usage.
 func (tr *Tree) linkInode(slot, dir uint32, name string) {
 	tr.beforeChange(dir, Update)
+
 	in := tr.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, false)
 	in.name, in.length = tr.arena.storeName(name), uint16(len(name))
 	in.parent = dir
 	tr.forgetAncestry(slot)
 	tr.names.Insert(HashName(tr.seed, dir, name), slot)
-	d := tr.inodes.mutableInode(dir)
-	d.body.high++
-	if d.BlockOrChildCount() == 1 && !tr.hasSamePermissionsAsParent(d) {
+
+	parent := tr.inodes.mutableInode(dir)
+	parent.body.high++
+	if parent.BlockOrChildCount() == 1 && !tr.hasSamePermissionsAsParent(parent) {
 		tr.RecordAccessChange(dir)
 	}
 	tr.RecordOwnerChange(slot)
-	tr.dirs.addChild(tr, d.blocksOrChildrenIndex(), slot)
+
+	tr.dirs.addChild(tr, parent.blocksOrChildrenIndex(), slot)
 	tr.sum.Add(tr.hashInodeLocation(in))
 }
 
@@ -244,11 +258,13 @@ func (tr *Tree) DetachInode(slot uint32) {
 func (tr *Tree) unlinkInode(slot uint32) {
 	tr.beforeChange(slot, Update)
 	tr.beforeChange(tr.inodes.At(slot).parent, Update)
+
 	in := tr.inodes.mutableInode(slot)
 	tr.sum.Sub(tr.hashInodeLocation(in))
-	d := tr.inodes.mutableInode(in.parent)
-	tr.dirs.removeChild(tr, d.blocksOrChildrenIndex(), slot)
-	d.body.high--
+	parent := tr.inodes.mutableInode(in.parent)
+	tr.dirs.removeChild(tr, parent.blocksOrChildrenIndex(), slot)
+	parent.body.high--
+
 	// Clear the name last, because the child index and the name table need it to find the inode.
 	tr.freeInodeName(slot, in)
 	in.name, in.length = 0, 0
@@ -275,6 +291,8 @@ func (tr *Tree) RenameInode(slot, dir uint32, name string) {
 	if tr.inodes.At(slot).IsDir() {
 		tr.RecordAccessChange(dir)
 	}
+
+	// If no storage type quota is affected, move only the totals. That needs no subtree walk.
 	if !tr.MovesStorageTypeUsage(from, dir) {
 		inodes, bytes := tr.QuotaUsage(slot)
 		tr.unlinkInode(slot)
@@ -283,6 +301,7 @@ func (tr *Tree) RenameInode(slot, dir uint32, name string) {
 		tr.addQuotaUsage(dir, inodes, bytes)
 		return
 	}
+
 	tr.DetachInode(slot)
 	tr.AttachInode(slot, dir, name)
 	if tr.InheritedStoragePolicy(from) != tr.InheritedStoragePolicy(dir) {
@@ -297,6 +316,7 @@ func (tr *Tree) DetachInodeKeepingStoragePolicy(slot uint32) {
 	tr.dropStorageTypeQuotasInSubtree(slot)
 	policy := tr.InheritedStoragePolicy(slot)
 	tr.DetachInode(slot)
+
 	in := tr.inodes.mutableInode(slot)
 	tr.sum.Sub(tr.hashInodeAttrs(in))
 	in.setStoragePolicy(policy)
@@ -334,6 +354,7 @@ func (tr *Tree) QueueSubtreeForDeletion(slot uint32) {
 	if tr.inodes.At(slot).parent != 0 {
 		tr.DetachInode(slot)
 	}
+
 	in := tr.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, true)
 	tr.sum.Add(tr.hashInodeLocation(in))
@@ -359,11 +380,13 @@ func (tr *Tree) FreeInode(slot uint32) {
 			tr.sum.Sub(tr.hashInodeLocation(in))
 		}
 	}
+
 	tr.sum.Sub(tr.hashInodeAttrs(in))
 	tr.dropACLXAttrsAndQuotas(in)
 	tr.strings.dropRef(in.ownerID())
 	tr.strings.dropRef(in.groupID())
 	tr.byID.Set(in.id, 0)
+
 	if in.IsDir() {
 		tr.dirs.freeChildIndex(in.blocksOrChildrenIndex())
 		tr.features.accessEpochs.Delete(in.id)
@@ -371,6 +394,7 @@ func (tr *Tree) FreeInode(slot uint32) {
 	} else {
 		tr.counters.Files--
 	}
+
 	tr.forgetAncestry(slot)
 	tr.inodes.FreeSlot(slot)
 }
