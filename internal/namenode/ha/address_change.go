@@ -49,13 +49,16 @@ func encodePeerAddress(id raft.ServerID, addr raft.ServerAddress) raft.ServerAdd
 func (s raftStreamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	go func() { // raft's shutdown waits for its dials, even those to a dead machine
+
+	// raft's shutdown waits for its dials, even those to a dead machine.
+	go func() {
 		select {
 		case <-s.done:
 			cancel()
 		case <-ctx.Done():
 		}
 	}()
+
 	id, addr, _ := strings.Cut(string(to), "\n")
 	conn, err := s.dialPeer(ctx, streamRaft, raft.ServerID(id), addr)
 	if err != nil {
@@ -66,41 +69,48 @@ func (s raftStreamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net
 
 // dialPeer connects to a peer at addr, its address in the Raft configuration. After a short delay
 // it also tries the address in Options.Peers, because an outdated one may never respond.
-func (n *peerNetwork) dialPeer(ctx context.Context, kind string, id raft.ServerID, addr string) (net.Conn, error) {
-	g := handshake{Stream: kind, To: peerName(id), ID: string(id)}
-	configured := n.opt.Peers[g.To]
+func (n *peerNetwork) dialPeer(
+	ctx context.Context, kind string, id raft.ServerID, addr string,
+) (net.Conn, error) {
+	hs := handshake{Stream: kind, To: peerName(id), ID: string(id)}
+	configured := n.opt.Peers[hs.To]
 	if configured == "" || configured == addr {
-		return n.connectAndHandshake(ctx, g, addr)
+		return n.connectAndHandshake(ctx, hs, addr)
 	}
-	recorded, giveUp := context.WithCancel(ctx)
-	defer giveUp()
-	second, cancel := context.WithCancel(ctx)
-	defer cancel()
-	found := make(chan net.Conn, 1)
+
+	// The first dial that succeeds cancels the other.
+	recordedCtx, cancelRecorded := context.WithCancel(ctx)
+	defer cancelRecorded()
+	configuredCtx, cancelConfigured := context.WithCancel(ctx)
+	defer cancelConfigured()
+
+	configuredResult := make(chan net.Conn, 1)
 	go func() {
-		defer close(found)
-		_ = backoff.Sleep(recorded, n.opt.ElectionTimeout/8)
-		if second.Err() != nil {
+		defer close(configuredResult)
+		_ = backoff.Sleep(recordedCtx, n.opt.ElectionTimeout/8)
+		if configuredCtx.Err() != nil {
 			return
 		}
-		if conn, err := n.connectAndHandshake(second, g, configured); err == nil {
-			found <- conn
-			giveUp()
+		if conn, err := n.connectAndHandshake(configuredCtx, hs, configured); err == nil {
+			configuredResult <- conn
+			cancelRecorded()
 		}
 	}()
-	conn, err := n.connectAndHandshake(recorded, g, addr)
+
+	conn, err := n.connectAndHandshake(recordedCtx, hs, addr)
 	if err == nil {
-		cancel()
+		cancelConfigured()
 	}
-	giveUp() // let the dial to the configured address start without further delay
-	other := <-found
-	if other == nil {
+	cancelRecorded() // let the dial to the configured address start without further delay
+
+	configuredConn := <-configuredResult
+	if configuredConn == nil {
 		return conn, err
 	}
 	if err == nil { // both addresses connected; use the configured one
 		_ = conn.Close()
 	}
-	return other, nil
+	return configuredConn, nil
 }
 
 // clearPeerAddressInRaftConfig removes a server's address from the Raft configuration, as another
@@ -109,6 +119,7 @@ func (n *Node) clearPeerAddressInRaftConfig(ctx context.Context, s raft.Server) 
 	if err := n.checkServerNotRunning(ctx, s); err != nil {
 		return err
 	}
+
 	r, placeholder := n.raft.Load(), raft.ServerAddress("unknown for "+s.ID)
 	if s.Suffrage == raft.Voter {
 		return n.waitMembershipChange(ctx, r.AddVoter(s.ID, placeholder, 0, 0))

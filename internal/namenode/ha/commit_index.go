@@ -33,8 +33,8 @@ func (n *Node) requestCommitIndex() {
 // refetchCommitIndexIfEntryArrived fetches the commit index again if a committed entry that this
 // follower lacked has now arrived. It runs after each append to the Raft log.
 func (n *Node) refetchCommitIndexIfEntryArrived() {
-	if at := n.commitFetcher.missing.Load(); at != 0 {
-		if last, _ := n.rep.LastEntry(); last >= at {
+	if missing := n.commitFetcher.missing.Load(); missing != 0 {
+		if last, _ := n.rep.LastEntry(); last >= missing {
 			n.requestCommitIndex()
 		}
 	}
@@ -49,19 +49,23 @@ func (n *Node) commitFetchLoop() {
 		case <-n.ctx.Done():
 			return
 		}
+
 		addr, id := r.LeaderWithID()
 		if addr == "" || id == n.id {
 			continue // no leader to ask; the next one will send its commit index
 		}
+
 		ctx, cancel := context.WithTimeout(n.ctx, n.opt.ElectionTimeout)
 		conn, err := n.streams.dial(ctx, streamCommit, string(addr))
 		cancel()
 		if err != nil {
 			continue
 		}
+
 		// The request that woke this loop has not been served yet, so repeat it now that the
 		// connection is open.
 		n.requestCommitIndex()
+
 		stop := context.AfterFunc(n.ctx, func() { _ = conn.Close() })
 		n.fetchCommitIndexFrom(r, conn, addr, id)
 		stop()
@@ -71,35 +75,50 @@ func (n *Node) commitFetchLoop() {
 
 // fetchCommitIndexFrom fetches the commit index from one leader until leadership changes.
 func (n *Node) fetchCommitIndexFrom(r *raft.Raft, conn net.Conn, addr raft.ServerAddress, id raft.ServerID) {
-	var b [24]byte
+	var buf [24]byte
 	for {
 		select {
 		case <-n.commitFetcher.wake:
 		case <-n.ctx.Done():
 			return
 		}
-		if now, _ := r.LeaderWithID(); now != addr {
+
+		if current, _ := r.LeaderWithID(); current != addr {
 			n.requestCommitIndex()
 			return
 		}
+
 		_ = conn.SetDeadline(time.Now().Add(n.opt.ElectionTimeout))
-		if _, err := conn.Write(b[:1]); err != nil {
+		if _, err := conn.Write(buf[:1]); err != nil {
 			return
 		}
-		if _, err := io.ReadFull(conn, b[:]); err != nil {
+		if _, err := io.ReadFull(conn, buf[:]); err != nil {
 			return
 		}
-		term := binary.BigEndian.Uint64(b[:])
-		index := binary.BigEndian.Uint64(b[8:])
-		entryTerm := binary.BigEndian.Uint64(b[16:])
+		term := binary.BigEndian.Uint64(buf[:])
+		index := binary.BigEndian.Uint64(buf[8:])
+		entryTerm := binary.BigEndian.Uint64(buf[16:])
+
 		n.commitFetcher.missing.Store(index)
 		if last, _ := n.rep.LastEntry(); last < index {
 			continue // the committed entry has not reached this follower yet
 		}
 		n.commitFetcher.missing.Store(0)
-		req := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: index, PrevLogTerm: entryTerm, LeaderCommitIndex: index, RPCHeader: raft.RPCHeader{
-			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: n.transport.EncodePeer(id, addr)}}
-		if err := n.transport.AppendEntries(n.id, raft.ServerAddress(n.opt.Addr), req, new(raft.AppendEntriesResponse)); err != nil {
+
+		// Pass the commit index to the local raft instance in the leader's name.
+		req := &raft.AppendEntriesRequest{
+			RPCHeader: raft.RPCHeader{
+				ProtocolVersion: raft.ProtocolVersionMax,
+				ID:              []byte(id),
+				Addr:            n.transport.EncodePeer(id, addr),
+			},
+			Term:              term,
+			PrevLogEntry:      index,
+			PrevLogTerm:       entryTerm,
+			LeaderCommitIndex: index,
+		}
+		err := n.transport.AppendEntries(n.id, raft.ServerAddress(n.opt.Addr), req, new(raft.AppendEntriesResponse))
+		if err != nil {
 			n.opt.Logger.Debug("cannot pass the commit index to Raft", "err", err)
 		}
 	}
@@ -108,19 +127,21 @@ func (n *Node) fetchCommitIndexFrom(r *raft.Raft, conn net.Conn, addr raft.Serve
 // serveCommitIndex is the server side of fetchCommitIndexFrom. It returns the current term, and the
 // index and term of the last applied entry.
 func (n *Node) serveCommitIndex(conn net.Conn) {
-	var b [24]byte
+	var buf [24]byte
 	for {
-		if _, err := io.ReadFull(conn, b[:1]); err != nil {
+		if _, err := io.ReadFull(conn, buf[:1]); err != nil {
 			return
 		}
-		term, at := n.LeaderTerm(), n.rep.AppliedPosition()
+
+		term, applied := n.LeaderTerm(), n.rep.AppliedPosition()
 		if term == 0 {
 			return
 		}
-		binary.BigEndian.PutUint64(b[:], term)
-		binary.BigEndian.PutUint64(b[8:], at.Index)
-		binary.BigEndian.PutUint64(b[16:], at.Term)
-		if _, err := conn.Write(b[:]); err != nil {
+
+		binary.BigEndian.PutUint64(buf[:], term)
+		binary.BigEndian.PutUint64(buf[8:], applied.Index)
+		binary.BigEndian.PutUint64(buf[16:], applied.Term)
+		if _, err := conn.Write(buf[:]); err != nil {
 			return
 		}
 	}

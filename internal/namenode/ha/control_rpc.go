@@ -72,17 +72,17 @@ func (n *Node) serveNonRaftConnection(kind string, conn net.Conn) {
 		var b [1]byte
 		_, _ = conn.Read(b[:]) // blocks until either side closes the connection
 	case streamControl:
-		var q controlRequest
+		var req controlRequest
 		_ = conn.SetDeadline(time.Now().Add(8 * n.opt.ElectionTimeout))
-		if readJSONFrame(conn, &q) == nil {
-			_ = writeJSONFrame(conn, n.handleControlRequest(&q))
+		if readJSONFrame(conn, &req) == nil {
+			_ = writeJSONFrame(conn, n.handleControlRequest(&req))
 		}
 	}
 }
 
-func (n *Node) handleControlRequest(q *controlRequest) controlResponse {
+func (n *Node) handleControlRequest(req *controlRequest) controlResponse {
 	index, term := n.rep.LastEntry()
-	a := controlResponse{
+	resp := controlResponse{
 		ID:       string(n.id),
 		Cluster:  n.rep.Cluster(),
 		Role:     n.Role(),
@@ -93,56 +93,64 @@ func (n *Node) handleControlRequest(q *controlRequest) controlResponse {
 		Yields:   n.electionDelay.enabled.Load(),
 		Resigned: n.roles.resignation.isPending(),
 	}
-	a.Group = n.stable.groupID()
+	resp.Group = n.stable.groupID()
 	if r := n.raft.Load(); r != nil {
-		a.Elected = r.State() == raft.Leader
+		resp.Elected = r.State() == raft.Leader
 	}
-	if q.What == reqStatus {
-		a.Upgrade = n.opt.upgradeStatus()
-		return a
+	if req.What == reqStatus {
+		resp.Upgrade = n.opt.upgradeStatus()
+		return resp
 	}
+
 	ctx, cancel := context.WithTimeout(n.ctx, 4*n.opt.ElectionTimeout)
 	defer cancel()
 	var voter bool
 	var err error
-	switch q.What {
+	switch req.What {
 	case reqTransferLeadership:
-		err = n.TransferLeadership(ctx, peerName(raft.ServerID(q.ID)))
+		err = n.TransferLeadership(ctx, peerName(raft.ServerID(req.ID)))
 	case reqCheckName:
 		for _, s := range n.raft.Load().GetConfiguration().Configuration().Servers {
-			if peerName(s.ID) == peerName(raft.ServerID(q.ID)) {
+			if peerName(s.ID) == peerName(raft.ServerID(req.ID)) {
 				err = errors.Join(err, n.checkServerNotRunning(ctx, s))
 			}
 		}
 	default:
-		voter, err = n.admitPeer(ctx, q)
+		voter, err = n.admitPeer(ctx, req)
 	}
 	if err != nil {
-		a.Error, a.Moved = err.Error(), dfs.Is(err, dfs.Standby)
+		resp.Error, resp.Moved = err.Error(), dfs.Is(err, dfs.Standby)
 	}
-	index, _ = n.rep.LastEntry() // reread the last index, so that it covers all acknowledged entries
-	a.Index, a.Voter = index, voter
-	return a
+
+	// Reread the last index, so that it covers all acknowledged entries.
+	index, _ = n.rep.LastEntry()
+	resp.Index, resp.Voter = index, voter
+	return resp
 }
 
 // sendControlRequest sends a control request to the NameNode at addr and returns its response. If
 // ctx ends first, the error wraps ctx.Err().
-func (n *peerNetwork) sendControlRequest(ctx context.Context, addr string, q controlRequest) (resp controlResponse, err error) {
+func (n *peerNetwork) sendControlRequest(
+	ctx context.Context, addr string, req controlRequest,
+) (resp controlResponse, err error) {
 	defer func() {
 		if err != nil && ctx.Err() != nil { // err only says that the connection was closed
 			err = ctx.Err()
 		}
-		if late := net.Error(nil); errors.As(err, &late) && late.Timeout() {
+		var netErr net.Error
+		if errors.As(err, &netErr) && netErr.Timeout() {
 			err = noResponseError(addr, err)
 		}
 	}()
+
 	conn, err := n.dial(ctx, streamControl, addr)
 	if err != nil {
 		return resp, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	if err := writeJSONFrame(conn, q); err != nil {
+
+	if err := writeJSONFrame(conn, req); err != nil {
 		return resp, err
 	}
 	if err := readJSONFrame(conn, &resp); err != nil {
@@ -163,35 +171,44 @@ const maxPromotionLag = 64
 //
 // A peer is promoted only when it has applied the last membership change. That shows that the
 // leader can reach it and that it is ready to vote; see requestMembership.
-func (n *Node) admitPeer(ctx context.Context, q *controlRequest) (voter bool, err error) {
+func (n *Node) admitPeer(ctx context.Context, req *controlRequest) (voter bool, err error) {
 	if err := n.ConfirmLeadership(ctx); err != nil {
 		return false, err
 	}
-	l := n.leader.Load()
-	if l == nil {
+	leader := n.leader.Load()
+	if leader == nil {
 		return false, n.notLeaderError()
 	}
-	select { // admit one peer at a time, or two that swapped addresses would race
-	case l.admitLock <- struct{}{}:
-		defer func() { <-l.admitLock }()
+
+	// Admit one peer at a time, or two that swapped addresses would race.
+	select {
+	case leader.admitLock <- struct{}{}:
+		defer func() { <-leader.admitLock }()
 	case <-ctx.Done():
 		return false, ctx.Err()
 	}
+
 	r := n.raft.Load()
 	servers := r.GetConfiguration().Configuration().Servers
-	id, addr := raft.ServerID(q.ID), raft.ServerAddress(q.Addr)
+	id, addr := raft.ServerID(req.ID), raft.ServerAddress(req.Addr)
 	known := slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id })
-	if !known && q.Voter && q.Group != n.stable.groupID() {
+	if !known && req.Voter && req.Group != n.stable.groupID() {
 		// The requester is a voter of an earlier Raft group, from before groups had IDs. Reject it,
 		// because its log could contradict this group's.
 		return false, dfs.Errorf(dfs.IllegalState, "NameNode %s belongs to an earlier Raft group. "+
 			"Replace its directories with: namenode bootstrapStandby --force", peerName(id))
 	}
-	ready := q.Applied >= n.rep.AppliedPosition().MembersAt && q.Applied+maxPromotionLag >= r.CommitIndex()
+
+	ready := req.Applied >= n.rep.AppliedPosition().MembersAt &&
+		req.Applied+maxPromotionLag >= r.CommitIndex()
+
+	// If the Raft configuration lists another peer at the requester's address, and that peer has
+	// moved, remove its outdated address.
 	for i, s := range servers {
-		// If the Raft configuration lists another peer at the requester's address, and that peer
-		// has moved, remove its outdated address.
-		if elsewhere := n.opt.Peers[peerName(s.ID)]; s.Address == addr && peerName(s.ID) != peerName(id) && (known || elsewhere != "" && elsewhere != q.Addr) {
+		configured := n.opt.Peers[peerName(s.ID)]
+		hasSameAddr := s.Address == addr && peerName(s.ID) != peerName(id)
+		hasMoved := known || (configured != "" && configured != req.Addr)
+		if hasSameAddr && hasMoved {
 			if err := n.clearPeerAddressInRaftConfig(ctx, s); err != nil {
 				return false, err
 			}
@@ -199,6 +216,7 @@ func (n *Node) admitPeer(ctx context.Context, q *controlRequest) (voter bool, er
 			break
 		}
 	}
+
 	for _, s := range servers {
 		switch {
 		case s.ID == id && s.Suffrage == raft.Voter && s.Address == addr:
@@ -223,14 +241,17 @@ func (n *Node) admitPeer(ctx context.Context, q *controlRequest) (voter bool, er
 			}
 		}
 	}
+
 	return false, n.waitMembershipChange(ctx, r.AddNonvoter(id, addr, 0, 0))
 }
 
 // checkServerNotRunning returns an error if server s still responds at its address, so that a new
 // peer must not take its name or address.
 func (n *Node) checkServerNotRunning(ctx context.Context, s raft.Server) error {
-	if a, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus}); err == nil && a.ID == string(s.ID) {
-		return dfs.Errorf(dfs.IllegalState, "NameNode %s is alive at %s: two NameNodes have the same name or address", peerName(s.ID), s.Address)
+	status, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
+	if err == nil && status.ID == string(s.ID) {
+		return dfs.Errorf(dfs.IllegalState,
+			"NameNode %s is alive at %s: two NameNodes have the same name or address", peerName(s.ID), s.Address)
 	}
 	return nil
 }

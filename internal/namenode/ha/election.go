@@ -29,27 +29,30 @@ type leaderWatch struct {
 // startMonitoringLeader starts monitoring a new leader's process. While no leader is known, the
 // previous one stays monitored, because its exit may still require this node to campaign.
 func (n *Node) startMonitoringLeader(id raft.ServerID, addr raft.ServerAddress) {
-	w := &n.leaderWatch
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if id == "" || id == w.id || n.ctx.Err() != nil {
+	watch := &n.leaderWatch
+	watch.mu.Lock()
+	defer watch.mu.Unlock()
+	if id == "" || id == watch.id || n.ctx.Err() != nil {
 		return
 	}
-	if w.stop != nil {
-		w.stop()
+
+	if watch.stop != nil {
+		watch.stop()
 	}
-	w.id, w.stop = id, nil
+	watch.id, watch.stop = id, nil
 	if id == n.id {
 		return
 	}
+
 	ctx, stop := context.WithCancel(n.ctx)
-	w.stop = stop
+	watch.stop = stop
 	n.workers.Go(func() {
 		n.monitorLeaderProcess(ctx, id, addr)
-		w.mu.Lock()
-		defer w.mu.Unlock()
+
+		watch.mu.Lock()
+		defer watch.mu.Unlock()
 		if ctx.Err() == nil { // forget the leader, so that it is watched again if re-elected
-			w.id = ""
+			watch.id = ""
 		}
 		stop()
 	})
@@ -60,21 +63,27 @@ func (n *Node) startMonitoringLeader(id raft.ServerID, addr raft.ServerAddress) 
 func (n *Node) monitorLeaderProcess(ctx context.Context, id raft.ServerID, addr raft.ServerAddress) {
 	const initialDivisor = 100 // retry soon: an exiting process may still accept a connection
 	delays := backoff.New(n.opt.ElectionTimeout/initialDivisor, n.opt.ElectionTimeout/4)
+
 	for ctx.Err() == nil {
 		conn, err := n.streams.dial(ctx, streamWatch, string(addr))
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			n.campaignAfterLeaderExit(ctx, id)
 			return
 		}
+
 		if err == nil {
 			n.updateFollowerRole(n.raft.Load())
+
+			// Hold the connection until either side closes it.
 			stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 			_, _ = io.Copy(io.Discard, conn)
 			stop()
 			_ = conn.Close()
+
 			n.forgetExitedLeader(id)
 			delays.Reset()
 		}
+
 		_ = backoff.Sleep(ctx, delays.NextBackOff())
 	}
 }
@@ -97,13 +106,16 @@ func (n *Node) forgetExitedLeader(id raft.ServerID) {
 //	leader exits   1st: immediately   2nd: ElectionTimeout/8   3rd: ElectionTimeout/4
 func (n *Node) campaignAfterLeaderExit(ctx context.Context, oldLeader raft.ServerID) {
 	term := n.stable.currentHardState().Term
-	rank, votes := n.countVotersAheadInElection(ctx, oldLeader)
-	if !votes {
+	rank, canVote := n.countVotersAheadInElection(ctx, oldLeader)
+	if !canVote {
 		return
 	}
+
 	n.opt.Logger.Info("the active NameNode has exited", "name", peerName(oldLeader), "election_rank", rank)
-	if backoff.Sleep(ctx, time.Duration(rank)*n.opt.ElectionTimeout/8) != nil ||
-		n.hasVotedAfterTerm(ctx, term) && backoff.Sleep(ctx, n.opt.ElectionTimeout/4) != nil {
+	if backoff.Sleep(ctx, time.Duration(rank)*n.opt.ElectionTimeout/8) != nil {
+		return // another peer has become the leader
+	}
+	if n.hasVotedAfterTerm(ctx, term) && backoff.Sleep(ctx, n.opt.ElectionTimeout/4) != nil {
 		return // another peer has become the leader
 	}
 	n.startElection()
@@ -111,7 +123,9 @@ func (n *Node) campaignAfterLeaderExit(ctx context.Context, oldLeader raft.Serve
 
 // countVotersAheadInElection returns how many reachable voters should campaign before this node.
 // Observers campaign last. It also reports whether this node can vote.
-func (n *Node) countVotersAheadInElection(ctx context.Context, oldLeader raft.ServerID) (numAhead int, canVote bool) {
+func (n *Node) countVotersAheadInElection(
+	ctx context.Context, oldLeader raft.ServerID,
+) (numAhead int, canVote bool) {
 	own := n.handleControlRequest(&controlRequest{What: reqStatus})
 	var earlier atomic.Int32
 	var wg sync.WaitGroup
@@ -124,42 +138,48 @@ func (n *Node) countVotersAheadInElection(ctx context.Context, oldLeader raft.Se
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, n.opt.ElectionTimeout/8)
 				defer cancel()
-				a, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
-				if err == nil && a.hasElectionPriorityOver(&own) {
+				status, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
+				if err == nil && status.hasElectionPriorityOver(&own) {
 					earlier.Add(1)
 				}
 			})
 		}
 	}
 	wg.Wait()
+
 	return int(earlier.Load()), canVote
 }
 
 // hasElectionPriorityOver reports whether the peer with status r should campaign before the one
-// with status b.
-func (r *controlResponse) hasElectionPriorityOver(b *controlResponse) bool {
-	if r.Yields != b.Yields {
-		return b.Yields
+// with status other.
+func (r *controlResponse) hasElectionPriorityOver(other *controlResponse) bool {
+	if r.Yields != other.Yields {
+		return other.Yields
 	}
-	return cmp.Or(cmp.Compare(b.LastTerm, r.LastTerm), cmp.Compare(b.Index, r.Index), cmp.Compare(r.ID, b.ID)) < 0
+	return cmp.Or(
+		cmp.Compare(other.LastTerm, r.LastTerm),
+		cmp.Compare(other.Index, r.Index),
+		cmp.Compare(r.ID, other.ID),
+	) < 0
 }
 
 // hasVotedAfterTerm reports whether this node has voted in a term later than the given one. If a
 // later term has begun without a vote, it waits briefly, because raft persists the term first.
 func (n *Node) hasVotedAfterTerm(ctx context.Context, term uint64) bool {
-	p := n.stable.currentHardState()
-	if p.Term > term && p.VotedTerm < p.Term {
+	state := n.stable.currentHardState()
+	if state.Term > term && state.VotedTerm < state.Term {
 		_ = backoff.Sleep(ctx, n.opt.ElectionTimeout/100)
-		p = n.stable.currentHardState()
+		state = n.stable.currentHardState()
 	}
-	return p.VotedTerm > term
+	return state.VotedTerm > term
 }
 
 // startElection makes this node a candidate by sending its own raft instance a TimeoutNow request.
 // As in a leadership transfer, peers then vote even if they still believe in the old leader.
 func (n *Node) startElection() {
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	if err := n.transport.TimeoutNow(n.id, raft.ServerAddress(n.opt.Addr), req, new(raft.TimeoutNowResponse)); err != nil {
+	err := n.transport.TimeoutNow(n.id, raft.ServerAddress(n.opt.Addr), req, new(raft.TimeoutNowResponse))
+	if err != nil {
 		n.opt.Logger.Debug("cannot start an immediate election", "err", err)
 	}
 }
@@ -171,11 +191,12 @@ func (n *Node) campaignAtStartup() {
 	r := n.raft.Load()
 	own := n.handleControlRequest(&controlRequest{What: reqStatus})
 	delays := backoff.New(n.opt.ElectionTimeout/100, n.opt.ElectionTimeout)
+
 	for wait := delays.NextBackOff(); wait < n.opt.ElectionTimeout/2; wait = delays.NextBackOff() {
 		servers := r.GetConfiguration().Configuration().Servers
 		voters := 0
 		reachable := 1
-		first := n.stable.currentHardState().State == ""
+		goesFirst := n.stable.currentHardState().State == ""
 		for _, s := range servers {
 			if s.Suffrage != raft.Voter {
 				continue
@@ -184,25 +205,28 @@ func (n *Node) campaignAtStartup() {
 			if s.ID == n.id {
 				continue
 			}
+
 			ctx, cancel := context.WithTimeout(n.ctx, n.opt.ElectionTimeout/8)
-			a, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
+			status, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
 			cancel()
 			switch {
 			case err != nil:
 				continue
-			case a.Role.Leader != "":
+			case status.Role.Leader != "":
 				return
 			}
 			reachable++
-			first = first && own.hasElectionPriorityOver(&a)
+			goesFirst = goesFirst && own.hasElectionPriorityOver(&status)
 		}
+
 		if voters == 0 || n.Role().Leader != "" {
 			return
 		}
-		if first && reachable > voters/2 {
+		if goesFirst && reachable > voters/2 {
 			n.startElection()
 			return
 		}
+
 		if backoff.Sleep(n.ctx, wait) != nil {
 			return
 		}
@@ -212,8 +236,9 @@ func (n *Node) campaignAtStartup() {
 // electionDelay holds the state for postponing a peer's candidacy after the leader is lost. An
 // observer NameNode uses it so that another peer, if there is one, wins the election.
 type electionDelay struct {
-	enabled      atomic.Bool
-	leaderLostAt atomic.Pointer[time.Time] // time at which the leader was lost; nil while a leader is known
+	enabled atomic.Bool
+	// leaderLostAt is when the leader was lost. It is nil while a leader is known.
+	leaderLostAt atomic.Pointer[time.Time]
 }
 
 // SetDeferElections sets whether this node waits for another peer to win an election before it
@@ -239,7 +264,9 @@ func (n *Node) shouldDelayElection() bool {
 	if !n.electionDelay.enabled.Load() && !n.isJournalNode() {
 		return false
 	}
-	n.electionDelay.setLeaderKnown(false) // raft starts an election before it notifies us of the lost leader
+
+	// raft starts an election before it notifies us of the lost leader.
+	n.electionDelay.setLeaderKnown(false)
 	lost := n.electionDelay.leaderLostAt.Load()
 	return lost == nil || time.Since(*lost) < n.electionDeferralPeriod()
 }

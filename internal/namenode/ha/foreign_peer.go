@@ -23,11 +23,12 @@ type foreignPeerLog struct {
 // secret. The same reason is not logged twice in a row for one address.
 func (l *foreignPeerLog) recordDialResult(opt *Options, addr string, err error) {
 	reason := ""
-	if e := new(foreignPeerError); errors.As(err, &e) {
-		reason = e.text
+	if foreign := new(foreignPeerError); errors.As(err, &foreign) {
+		reason = foreign.text
 	} else if err != nil {
 		return
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.logged[addr] == reason {
@@ -46,16 +47,18 @@ func (l *foreignPeerLog) recordDialResult(opt *Options, addr string, err error) 
 // or follow. A rejecting minority is tolerated, as those peers may be the misconfigured ones.
 func (n *Node) checkAcceptedByPeers(peers []peerResponse) error {
 	var refused []error
-	for _, r := range peers {
-		reason := n.describePeerDivergence(&r)
+	for _, peer := range peers {
+		reason := n.describePeerDivergence(&peer)
 		if reason != "" {
 			refused = append(refused, errors.New(reason))
-		} else if errors.As(r.err, new(*foreignPeerError)) {
-			refused = append(refused, r.err)
+		} else if errors.As(peer.err, new(*foreignPeerError)) {
+			refused = append(refused, peer.err)
 		}
 	}
+
 	if 2*len(refused) <= len(peers) {
 		return nil
 	}
-	return dfs.Errorf(dfs.IllegalState, "ha: most NameNodes of the Raft group do not know this one: %v", errors.Join(refused...))
+	return dfs.Errorf(dfs.IllegalState, "ha: most NameNodes of the Raft group do not know this one: %v",
+		errors.Join(refused...))
 }

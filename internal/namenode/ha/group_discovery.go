@@ -21,25 +21,32 @@ func DiscoverGroup(ctx context.Context, opt Options) (shouldFormat bool, err err
 		return false, err
 	}
 	opt = opt.withDefaults()
-	s, err := listenAsUnformattedPeer(ctx, &opt)
+
+	network, err := listenAsUnformattedPeer(ctx, &opt)
 	if err != nil {
 		return false, err
 	}
-	defer s.close()
+	defer network.close()
+
 	others := maps.Clone(opt.Peers)
 	delete(others, opt.Name)
-	first := slices.Min(slices.DeleteFunc(append(slices.Collect(maps.Keys(others)), opt.Name), func(name string) bool { return name == opt.Journal }))
+	nameNodes := append(slices.Collect(maps.Keys(others)), opt.Name)
+	nameNodes = slices.DeleteFunc(nameNodes, func(name string) bool { return name == opt.Journal })
+	first := slices.Min(nameNodes)
+
 	for logged := ""; ; {
-		if _, _, err := findLeader(ctx, s, slices.Collect(maps.Values(others))); err == nil {
+		if _, _, err := findLeader(ctx, network, slices.Collect(maps.Values(others))); err == nil {
 			return false, nil
 		}
-		reason := s.checkPeersHaveNoData(ctx)
+
+		reason := network.checkPeersHaveNoData(ctx)
 		if ctx.Err() != nil {
 			return false, fmt.Errorf("ha: the Raft group was not found: %w", ctx.Err())
 		}
 		if reason == nil && first == opt.Name {
 			return true, nil
 		}
+
 		if reason == nil {
 			reason = fmt.Errorf("%s is formatting the new cluster", first)
 		}

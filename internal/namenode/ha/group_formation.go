@@ -85,24 +85,27 @@ func (p *founderPromise) allowPeerToStartGroup(opt *Options, founder string) str
 
 // listenForStatusRequests serves status requests for a NameNode not yet in a Raft group. It refuses
 // the peers that conflict with history.
-func listenForStatusRequests(ctx context.Context, opt *Options, history historyID, status func(*controlRequest) controlResponse) (*peerNetwork, error) {
-	return listenForPeers(ctx, opt, "", func() historyID { return history }, func(kind string, conn net.Conn) {
-		var q controlRequest
+func listenForStatusRequests(
+	ctx context.Context, opt *Options, history historyID, status func(*controlRequest) controlResponse,
+) (*peerNetwork, error) {
+	serve := func(kind string, conn net.Conn) {
+		var req controlRequest
 		_ = conn.SetDeadline(time.Now().Add(opt.ElectionTimeout))
-		if kind == streamControl && readJSONFrame(conn, &q) == nil {
-			a := status(&q)
-			a.Now = time.Now().UnixMilli()
-			_ = writeJSONFrame(conn, a)
+		if kind == streamControl && readJSONFrame(conn, &req) == nil {
+			resp := status(&req)
+			resp.Now = time.Now().UnixMilli()
+			_ = writeJSONFrame(conn, resp)
 		}
-	})
+	}
+	return listenForPeers(ctx, opt, "", func() historyID { return history }, serve)
 }
 
 // listenAsUnformattedPeer serves status requests for a NameNode with empty directories. It responds
 // that it has no data, and consents to one peer starting a Raft group.
 func listenAsUnformattedPeer(ctx context.Context, opt *Options) (*peerNetwork, error) {
-	var p founderPromise
-	return listenForStatusRequests(ctx, opt, historyID{}, func(q *controlRequest) controlResponse {
-		return controlResponse{Blank: true, Promised: p.allowPeerToStartGroup(opt, q.Founder)}
+	var promise founderPromise
+	return listenForStatusRequests(ctx, opt, historyID{}, func(req *controlRequest) controlResponse {
+		return controlResponse{Blank: true, Promised: promise.allowPeerToStartGroup(opt, req.Founder)}
 	})
 }
 
@@ -113,17 +116,20 @@ type peerResponse struct {
 	err  error
 }
 
-// broadcastRequest sends q to all configured peers concurrently and sorts the results by name.
-func (n *peerNetwork) broadcastRequest(ctx context.Context, timeout time.Duration, q controlRequest) []peerResponse {
+// broadcastRequest sends req to all configured peers concurrently and sorts the results by name.
+func (n *peerNetwork) broadcastRequest(
+	ctx context.Context, timeout time.Duration, req controlRequest,
+) []peerResponse {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	names := n.opt.peerNames()
 	replies := make([]peerResponse, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
-			a, err := n.sendControlRequest(ctx, n.opt.Peers[name], q)
-			replies[i] = peerResponse{controlResponse: a, name: name, err: err}
+			resp, err := n.sendControlRequest(ctx, n.opt.Peers[name], req)
+			replies[i] = peerResponse{controlResponse: resp, name: name, err: err}
 		})
 	}
 	wg.Wait()
@@ -155,63 +161,73 @@ func isNotRunningError(err error) bool {
 // A crash in between therefore makes the next start repeat the steps.
 func (n *Node) foundGroup(ctx context.Context, state hardState, logTerm uint64, isDecided bool) error {
 	txid := n.AppliedTxID()
-	var own founderPromise
-	s, err := listenForStatusRequests(ctx, &n.opt, historyID{}, func(q *controlRequest) controlResponse {
+	var promise founderPromise
+	status := func(req *controlRequest) controlResponse {
 		rival := ""
 		// If this NameNode has no edits, let the requester start the Raft group instead, provided
 		// that it has edits or its name sorts first.
-		if txid == 0 && (q.Applied > 0 || q.Founder < n.opt.Name) {
-			rival = q.Founder
+		if txid == 0 && (req.Applied > 0 || req.Founder < n.opt.Name) {
+			rival = req.Founder
 		}
-		holder := own.allowPeerToStartGroup(&n.opt, rival)
+		holder := promise.allowPeerToStartGroup(&n.opt, rival)
 		return controlResponse{Founder: holder != n.opt.Name, Promised: holder, Applied: txid}
-	})
+	}
+
+	network, err := listenForStatusRequests(ctx, &n.opt, historyID{}, status)
 	if err != nil {
 		return err
 	}
-	defer s.close()
-	if err := n.awaitConsentToStartGroup(ctx, s, &own, state.Group, isDecided); err != nil {
+	defer network.close()
+	if err := n.awaitConsentToStartGroup(ctx, network, &promise, state.Group, isDecided); err != nil {
 		return err
 	}
+
 	state.Term = logTerm + 1
 	n.id = raft.ServerID(state.ID)
-	if err := n.stable.updateHardState(func(b *hardState) { *b = state }); err != nil {
+	if err := n.stable.updateHardState(func(stored *hardState) { *stored = state }); err != nil {
 		return err
 	}
+
 	self := raft.Server{ID: n.id, Address: raft.ServerAddress(n.opt.Addr), Suffrage: raft.Voter}
 	members := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{self}})
 	if err := n.rep.Bootstrap(state.Term, members, 1); err != nil {
 		return fmt.Errorf("ha: bootstrap the Raft group: %w", err)
 	}
+
 	n.opt.Logger.Info("bootstrapping a new Raft group", "name", n.opt.Name, "txid", txid)
-	return n.stable.updateHardState(func(b *hardState) { b.State = "" })
+	return n.stable.updateHardState(func(stored *hardState) { stored.State = "" })
 }
 
 // awaitConsentToStartGroup waits until enough peers agree that this node starts a new Raft group.
 // It fails if a peer already belongs to a group.
-func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own *founderPromise, group string, isDecided bool) error {
+func (n *Node) awaitConsentToStartGroup(
+	ctx context.Context, network *peerNetwork, promise *founderPromise, group string, isDecided bool,
+) error {
 	defer n.opt.OnWait("")
 	for logged := ""; ; {
-		q := controlRequest{What: reqStatus, Applied: uint64(n.AppliedTxID())}
-		if own.allowPeerToStartGroup(&n.opt, "") == "" {
-			q.Founder = n.opt.Name
+		req := controlRequest{What: reqStatus, Applied: uint64(n.AppliedTxID())}
+		// Claim the right to found the group, unless this node has promised it to another peer.
+		if promise.allowPeerToStartGroup(&n.opt, "") == "" {
+			req.Founder = n.opt.Name
 		}
-		replies := s.broadcastRequest(ctx, 4*n.opt.ElectionTimeout, q)
+		replies := network.broadcastRequest(ctx, 4*n.opt.ElectionTimeout, req)
 		if ctx.Err() != nil {
 			return fmt.Errorf("ha: no Raft group was started: %w", ctx.Err())
 		}
+
 		replies = slices.DeleteFunc(replies, func(r peerResponse) bool { return r.willJoin(group) })
 		reason, err := n.checkConsentToStartGroup(replies, isDecided)
 		if err != nil {
 			return err
 		}
 		if reason == "" {
-			holder := own.allowPeerToStartGroup(&n.opt, n.opt.Name)
+			holder := promise.allowPeerToStartGroup(&n.opt, n.opt.Name)
 			if holder == n.opt.Name {
 				return nil
 			}
 			reason = holder + " is starting the cluster"
 		}
+
 		if reason != logged {
 			logged = reason
 			n.opt.Logger.Warn("not bootstrapping a new cluster yet", "reason", reason)
@@ -227,30 +243,33 @@ func (n *Node) checkConsentToStartGroup(replies []peerResponse, isDecided bool) 
 	promises := 1 // this NameNode counts toward the majority too
 	stopped := 0
 	journalAgrees := n.opt.Journal == ""
-	for _, r := range replies {
+	for _, reply := range replies {
 		switch {
-		case isNotRunningError(r.err):
+		case isNotRunningError(reply.err):
 			stopped++
-			missing = append(missing, r.name+" is not running")
-		case errors.As(r.err, new(*foreignPeerError)):
-			missing = append(missing, r.err.Error())
-		case r.err != nil:
-			missing = append(missing, r.name+" does not respond at "+n.opt.Peers[r.name])
-		case !r.Blank && !r.Founder:
-			members = append(members, r.name)
-		case r.Promised == n.opt.Name:
+			missing = append(missing, reply.name+" is not running")
+		case errors.As(reply.err, new(*foreignPeerError)):
+			missing = append(missing, reply.err.Error())
+		case reply.err != nil:
+			missing = append(missing, reply.name+" does not respond at "+n.opt.Peers[reply.name])
+		case !reply.Blank && !reply.Founder:
+			members = append(members, reply.name)
+		case reply.Promised == n.opt.Name:
 			promises++
-			journalAgrees = journalAgrees || r.name == n.opt.Journal
-		case r.Founder:
-			rivals = append(rivals, r.name)
-		case r.Promised == "": // this node did not ask, as it has promised another peer itself
-			missing = append(missing, r.name+" has not consented yet")
+			journalAgrees = journalAgrees || reply.name == n.opt.Journal
+		case reply.Founder:
+			rivals = append(rivals, reply.name)
+		case reply.Promised == "": // this node did not ask, as it has promised another peer itself
+			missing = append(missing, reply.name+" has not consented yet")
 		default:
-			missing = append(missing, r.name+" waits for "+r.Promised)
+			missing = append(missing, reply.name+" waits for "+reply.Promised)
 		}
 	}
+
 	const advice = "replace its directories with: namenode bootstrapStandby --force"
 	all := len(replies) + 1
+	hasMajority := 2*promises > all
+	othersAreStopped := promises+stopped == all
 	switch {
 	case len(members) > 0:
 		return "", dfs.Errorf(dfs.IllegalState,
@@ -261,9 +280,10 @@ func (n *Node) checkConsentToStartGroup(replies []peerResponse, isDecided bool) 
 	case len(rivals) > 0:
 		return fmt.Sprintf("%s also has its own namespace. Stop the wrong NameNode, and %s",
 			strings.Join(rivals, ", "), advice), nil
-	case isDecided, 2*promises > all, promises+stopped == all && journalAgrees && n.canStartGroupAlone():
+	case isDecided, hasMajority, othersAreStopped && journalAgrees && n.canStartGroupAlone():
 		return "", nil
 	}
+
 	return fmt.Sprintf("its peers may hold the cluster's data: %s. For a new cluster, start the "+
 		"JournalNodes, or run bootstrapStandby on another NameNode. If the cluster exists, stop "+
 		"this NameNode and %s", strings.Join(missing, ", "), advice), nil

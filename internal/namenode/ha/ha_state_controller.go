@@ -72,11 +72,12 @@ type Controller struct {
 	changed          chan struct{} // closed and replaced on a role change and on becoming active
 }
 
-// NewController returns a Controller that manages the HA state of s. The Raft options in group are
-// nil for a standalone NameNode. tick is the interval at which a follower calls s.StandbyTick.
-func NewController(s Service, group *Options, tick time.Duration, log *slog.Logger) *Controller {
+// NewController returns a Controller that manages the HA state of service. The Raft options in
+// group are nil for a standalone NameNode. tick is the interval at which a follower calls
+// service.StandbyTick.
+func NewController(service Service, group *Options, tick time.Duration, log *slog.Logger) *Controller {
 	return &Controller{
-		service:        s,
+		service:        service,
 		group:          group,
 		tick:           tick,
 		log:            log,
@@ -92,22 +93,25 @@ func (co *Controller) IsStandalone() bool { return co.group == nil }
 // OpenRaft opens the journal and starts the Raft node. It is the HA counterpart of journal.Open.
 func (co *Controller) OpenRaft(ctx context.Context, journalOpts journal.Options) (*Node, error) {
 	co.ctx, co.cancel = context.WithCancel(context.WithoutCancel(ctx))
+
 	opt := *co.group
 	opt.upgradeStatus = co.service.UpgradeStatus
 	onRole := opt.OnRole
-	opt.OnRole = func(r Role) {
+	opt.OnRole = func(role Role) {
 		<-co.ready
-		co.handleRoleChange(r)
+		co.handleRoleChange(role)
 		if onRole != nil {
-			onRole(r)
+			onRole(role)
 		}
 	}
+
 	node, err := Open(ctx, journalOpts, opt)
 	if err != nil {
 		co.cancel()
 		co.MarkStartupDone()
 		return nil, err
 	}
+
 	co.node = node
 	co.recoveredIndex = node.rep.AppliedPosition().Index
 	co.observerMode.Store(opt.Observer)
@@ -120,27 +124,30 @@ func (co *Controller) OpenRaft(ctx context.Context, journalOpts journal.Options)
 func (co *Controller) MarkStartupDone() { close(co.ready) }
 
 // handleRoleChange performs the state transition for a new Raft role. Calls are serialized.
-func (co *Controller) handleRoleChange(r Role) {
+func (co *Controller) handleRoleChange(role Role) {
 	co.transitionLock <- struct{}{}
 	defer func() { <-co.transitionLock }()
 	if co.ctx.Err() != nil {
 		return
 	}
+
 	co.service.StopActive()
 	co.recordStateChange()
-	co.publishRole(r)
-	if r.IsLeader && co.declineLeadershipIfNotReady() {
+	co.publishRole(role)
+	if role.IsLeader && co.declineLeadershipIfNotReady() {
 		return
 	}
-	for r.IsLeader && co.ctx.Err() == nil {
+
+	for role.IsLeader && co.ctx.Err() == nil {
 		epoch, err := co.service.StartActive(co.ctx)
 		if err == nil {
-			co.log.Info("this NameNode is now active", "term", r.Term, "epoch", protocol.FormatEpoch(epoch))
+			co.log.Info("this NameNode is now active", "term", role.Term, "epoch", protocol.FormatEpoch(epoch))
 			co.recordStateChange()
-			co.publishRole(r)
+			co.publishRole(role)
 			return
 		}
-		if co.node.Role() != r {
+
+		if co.node.Role() != role {
 			return // the Raft role has changed again, so stop retrying
 		}
 		co.log.Warn("this NameNode was elected, but can't become active", "err", err)
@@ -161,6 +168,7 @@ func (co *Controller) declineLeadershipIfNotReady() bool {
 		return false
 	}
 	co.declined = true
+
 	ctx, cancel := context.WithTimeout(co.ctx, electionWait)
 	defer cancel()
 	err := co.node.TransferLeadership(ctx, "")
@@ -243,8 +251,8 @@ func (co *Controller) State() dfs.HAState {
 func (co *Controller) recordStateChange() {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	if s := co.State(); s != co.state {
-		co.state, co.lastTransitionMs = s, time.Now().UnixMilli()
+	if state := co.State(); state != co.state {
+		co.state, co.lastTransitionMs = state, time.Now().UnixMilli()
 	}
 }
 

@@ -26,20 +26,23 @@ func (co *Controller) TransitionToActive(ctx context.Context) error {
 	if co.observerMode.Load() {
 		return dfs.Errorf(dfs.IllegalState, "Cannot transition from 'observer' to 'active'")
 	}
+
 	co.pendingTakeovers.Add(1)
 	defer co.pendingTakeovers.Add(-1)
 	if err := co.node.RequestLeadership(ctx); err != nil {
 		return err
 	}
+
 	for {
-		r, changed := co.currentRole()
+		role, changed := co.currentRole()
 		if co.service.CheckActive() == nil {
 			return nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("namenode: another NameNode was asked to transfer leadership, but %q is active: %w", r.Leader, ctx.Err())
+			return fmt.Errorf("namenode: another NameNode was asked to transfer leadership, but %q is active: %w",
+				role.Leader, ctx.Err())
 		case <-co.ctx.Done():
 			return &dfs.Error{Kind: dfs.Unavailable, Err: co.ctx.Err()}
 		}
@@ -54,15 +57,17 @@ func (co *Controller) TransitionToStandby(ctx context.Context) error {
 		return errHANotEnabled
 	}
 	co.setObserverMode(false)
-	if r, _ := co.currentRole(); !r.IsLeader {
+	if role, _ := co.currentRole(); !role.IsLeader {
 		return nil
 	}
+
 	if err := co.node.Resign(ctx); err != nil {
 		return err
 	}
+
 	for {
-		r, changed := co.currentRole()
-		if !r.IsLeader {
+		role, changed := co.currentRole()
+		if !role.IsLeader {
 			return nil
 		}
 		select {
@@ -84,24 +89,27 @@ func (co *Controller) NotReadyReason(ctx context.Context) string {
 	if co.IsStandalone() || co.State() == dfs.HAActive {
 		return ""
 	}
+
 	// Limit the wait for peers that do not respond.
 	ctx, cancel := context.WithTimeout(ctx, electionWait)
 	defer cancel()
+
 	var own, newest dfs.TxID
-	for _, x := range co.node.Members(ctx) {
-		if x.Name == co.group.Name {
-			own = x.Applied
-			if !x.Voter {
+	for _, member := range co.node.Members(ctx) {
+		if member.Name == co.group.Name {
+			own = member.Applied
+			if !member.Voter {
 				return "it is not a voter yet, because it has not caught up with the log"
 			}
 		}
-		if x.Err == nil {
-			newest = max(newest, x.Applied)
+		if member.Err == nil {
+			newest = max(newest, member.Applied)
 		}
 	}
 	if own+maxFailoverLag < newest {
 		return fmt.Sprintf("it is %d transactions behind", newest-own)
 	}
+
 	if reason := co.service.SafeModeText(); reason != "" {
 		return "The NameNode is in safemode. " + reason
 	}
@@ -113,23 +121,24 @@ func (co *Controller) PeerStatuses(ctx context.Context) (list []control.Member) 
 	if co.IsStandalone() {
 		return nil
 	}
-	for _, x := range co.node.Members(ctx) {
-		c := control.Member{
-			Name:     x.Name,
-			Addr:     x.Addr,
-			Votes:    x.Voter,
-			IsLeader: x.Role.IsLeader,
-			Term:     x.Role.Term,
-			Applied:  x.Applied,
-			ClockMs:  x.Clock.Milliseconds(),
-			Version:  x.Upgrade.Release,
 
-			LacksRollbackImage: x.Upgrade.LacksImage,
+	for _, member := range co.node.Members(ctx) {
+		status := control.Member{
+			Name:     member.Name,
+			Addr:     member.Addr,
+			Votes:    member.Voter,
+			IsLeader: member.Role.IsLeader,
+			Term:     member.Role.Term,
+			Applied:  member.Applied,
+			ClockMs:  member.Clock.Milliseconds(),
+			Version:  member.Upgrade.Release,
+
+			LacksRollbackImage: member.Upgrade.LacksImage,
 		}
-		if x.Err != nil {
-			c.Problem = x.Err.Error()
+		if member.Err != nil {
+			status.Problem = member.Err.Error()
 		}
-		list = append(list, c)
+		list = append(list, status)
 	}
 	return list
 }

@@ -90,7 +90,9 @@ func (n *Node) watchForDivergedPeers() {
 		if n.ctx.Err() != nil {
 			return
 		}
-		replies := n.conflicts.prober.broadcastRequest(n.ctx, n.opt.ElectionTimeout, controlRequest{What: reqStatus})
+
+		replies := n.conflicts.prober.broadcastRequest(n.ctx, n.opt.ElectionTimeout,
+			controlRequest{What: reqStatus})
 		if err := n.checkGroupNotReplaced(replies); err != nil {
 			go n.fail(err) // its callback may close the node, which waits for this goroutine
 			return
@@ -102,39 +104,44 @@ func (n *Node) watchForDivergedPeers() {
 
 // describePeerDivergence describes how a peer's Raft group or block pool differs from this node's,
 // or returns "".
-func (n *Node) describePeerDivergence(r *peerResponse) string {
-	if r.willJoin(n.stable.groupID()) {
+func (n *Node) describePeerDivergence(reply *peerResponse) string {
+	if reply.willJoin(n.stable.groupID()) {
 		return ""
 	}
-	return newHistoryID(r.Cluster, r.Group).describeMismatch(r.name, n.historyID())
+	return newHistoryID(reply.Cluster, reply.Group).describeMismatch(reply.name, n.historyID())
 }
 
 // updateHistoryConflicts records which peers report another Raft group or block pool, and decides
 // whether this node may keep serving clients.
 func (n *Node) updateHistoryConflicts(replies []peerResponse) {
-	c := &n.conflicts
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, r := range replies {
-		old, known := c.peers[r.name]
-		reason := n.describePeerDivergence(&r)
+	conflicts := &n.conflicts
+	conflicts.mu.Lock()
+	defer conflicts.mu.Unlock()
+
+	for _, reply := range replies {
+		old, known := conflicts.peers[reply.name]
+		reason := n.describePeerDivergence(&reply)
 		switch {
-		case known && isNotRunningError(r.err):
-			c.peers[r.name] = historyConflict{reason: old.reason}
-		case r.err != nil:
+		case known && isNotRunningError(reply.err):
+			conflicts.peers[reply.name] = historyConflict{reason: old.reason}
+		case reply.err != nil:
 		case reason == "":
-			delete(c.peers, r.name)
+			delete(conflicts.peers, reply.name)
 		default:
-			c.peers[r.name] = historyConflict{reason: reason, rival: r.Elected && r.Cluster == n.Cluster()}
+			conflicts.peers[reply.name] = historyConflict{
+				reason: reason,
+				rival:  reply.Elected && reply.Cluster == n.Cluster(),
+			}
 			if reason != old.reason {
 				n.opt.Logger.Error("another NameNode has a different history", "reason", reason)
 			}
 		}
 	}
+
 	err := n.checkHistoryConflictsLocked()
-	stopped := n.HistoryConflictError() != nil
-	c.err.Store(&err)
-	if stopped == (err != nil) {
+	wasStopped := n.HistoryConflictError() != nil
+	conflicts.err.Store(&err)
+	if wasStopped == (err != nil) {
 		return
 	}
 	if err != nil {
@@ -142,7 +149,7 @@ func (n *Node) updateHistoryConflicts(replies []peerResponse) {
 	} else {
 		n.opt.Logger.Info("the history conflict is resolved; this NameNode may serve again")
 	}
-	signalWithoutBlocking(c.changed)
+	signalWithoutBlocking(conflicts.changed)
 }
 
 // checkHistoryConflictsLocked returns an error if this node must stop serving because peers belong
@@ -153,11 +160,12 @@ func (n *Node) checkHistoryConflictsLocked() error {
 	if len(peers) == 0 {
 		return nil
 	}
-	own := 0
+
+	ownVoters := 0
 	for _, s := range n.raft.Load().GetConfiguration().Configuration().Servers {
 		_, foreign := peers[peerName(s.ID)]
 		if s.Suffrage == raft.Voter && !foreign {
-			own++
+			ownVoters++
 		}
 	}
 	rival := false
@@ -166,15 +174,16 @@ func (n *Node) checkHistoryConflictsLocked() error {
 		reasons = append(reasons, peers[name].reason)
 		rival = rival || peers[name].rival
 	}
-	if 2*own > len(n.opt.peerNames())+1 && !rival {
+
+	hasMajority := 2*ownVoters > len(n.opt.peerNames())+1
+	if hasMajority && !rival {
 		return nil
 	}
-	return dfs.Errorf(
-		dfs.Standby,
-		"NameNode %s is not serving, because the NameNodes have different histories: %s. Stop those with the wrong history, restart the others, and then replace the wrong directories with: namenode bootstrapStandby --force",
-		n.opt.Name,
-		strings.Join(reasons, "; "),
-	)
+	return dfs.Errorf(dfs.Standby,
+		"NameNode %s is not serving, because the NameNodes have different histories: %s. "+
+			"Stop those with the wrong history, restart the others, "+
+			"and then replace the wrong directories with: namenode bootstrapStandby --force",
+		n.opt.Name, strings.Join(reasons, "; "))
 }
 
 // HistoryConflictError returns an error if this node has stopped serving because its peers belong

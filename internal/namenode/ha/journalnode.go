@@ -10,22 +10,24 @@ func (n *Node) isJournalNode() bool { return n.opt.Name == n.opt.Journal }
 
 // transferLeadershipToNameNode makes an elected JournalNode transfer leadership to a NameNode,
 // retrying until one accepts. No NameNode is active until then.
-func (n *Node) transferLeadershipToNameNode(l *leadership) {
-	n.roles.resignation.term.Store(l.term)
-	defer n.roles.resignation.term.CompareAndSwap(l.term, 0)
+func (n *Node) transferLeadershipToNameNode(leader *leadership) {
+	n.roles.resignation.term.Store(leader.term)
+	defer n.roles.resignation.term.CompareAndSwap(leader.term, 0)
+
 	logged := ""
-	for l.ctx.Err() == nil {
-		err := n.TransferLeadership(l.ctx, "")
+	for leader.ctx.Err() == nil {
+		err := n.TransferLeadership(leader.ctx, "")
 		if err == nil {
 			return
 		}
+
 		if err.Error() != logged {
 			logged = err.Error()
 			n.opt.Logger.Info("a JournalNode cannot be the leader, and no NameNode is ready yet", "reason", err)
 		}
 		select {
 		case <-time.After(n.opt.ElectionTimeout / 20):
-		case <-l.ctx.Done():
+		case <-leader.ctx.Done():
 		}
 	}
 }

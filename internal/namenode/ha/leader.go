@@ -57,13 +57,16 @@ func (r *roleTracker) deliverRoleChanges() {
 		pending := r.pending
 		r.pending = nil
 		r.mu.Unlock()
+
 		for _, role := range pending {
-			r.n.opt.Logger.Info("Raft state changed", "is_leader", role.IsLeader, "term", role.Term, "leader", role.Leader, "address", role.Addr)
+			r.n.opt.Logger.Info("Raft state changed",
+				"is_leader", role.IsLeader, "term", role.Term, "leader", role.Leader, "address", role.Addr)
 			r.n.opt.OnRole(role)
 		}
 		if len(pending) > 0 {
 			continue
 		}
+
 		select {
 		case <-r.wake:
 		case <-r.n.ctx.Done():
@@ -81,61 +84,62 @@ func (n *Node) Role() Role {
 
 // watchRole handles raft's leadership notifications until the node stops. raft blocks on each one.
 func (n *Node) watchRole(r *raft.Raft, notify <-chan bool) {
-	seen := make(chan raft.Observation, 16)
-	observer := raft.NewObserver(seen, true, func(o *raft.Observation) bool {
+	observations := make(chan raft.Observation, 16)
+	observer := raft.NewObserver(observations, true, func(o *raft.Observation) bool {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	})
 	r.RegisterObserver(observer)
 	defer r.DeregisterObserver(observer)
-	var l *leadership
+
+	var leader *leadership
 	for {
 		select {
 		case isLeader := <-notify:
-			n.endLeadership(l)
+			n.endLeadership(leader)
 			n.updateFollowerRole(r)
-			l = nil
+			leader = nil
 			if isLeader {
-				l = n.newLeadership(r.CurrentTerm())
-				n.startLeadership(r, l)
+				leader = n.newLeadership(r.CurrentTerm())
+				n.startLeadership(r, leader)
 			}
-		case <-seen:
+		case <-observations:
 			n.updateFollowerRole(r)
 		case term := <-n.roles.resignation.refused:
 			// No peer took over after this leader resigned. Become active again, unless the Raft
 			// term has ended.
 			if r.State() == raft.Leader && r.CurrentTerm() == term {
-				l = n.newLeadership(term)
-				n.startLeadership(r, l)
+				leader = n.newLeadership(term)
+				n.startLeadership(r, leader)
 			}
 		case <-n.conflicts.changed:
-			n.endLeadership(l)
+			n.endLeadership(leader)
 			n.updateFollowerRole(r)
-			l = nil
+			leader = nil
 			if r.State() == raft.Leader {
-				l = n.newLeadership(r.CurrentTerm())
-				n.startLeadership(r, l)
+				leader = n.newLeadership(r.CurrentTerm())
+				n.startLeadership(r, leader)
 			}
 		case <-n.ctx.Done():
-			n.endLeadership(l)
+			n.endLeadership(leader)
 			return
 		}
 	}
 }
 
 // startLeadership begins making this newly elected leader active, in the background.
-func (n *Node) startLeadership(r *raft.Raft, l *leadership) {
-	n.workers.Go(func() { n.activateLeadership(r, l) })
+func (n *Node) startLeadership(r *raft.Raft, leader *leadership) {
+	n.workers.Go(func() { n.activateLeadership(r, leader) })
 }
 
 // endLeadership ends this node's term as leader, even if it has not become active yet.
-func (n *Node) endLeadership(l *leadership) {
-	if l == nil {
+func (n *Node) endLeadership(leader *leadership) {
+	if leader == nil {
 		return
 	}
 	n.roles.mu.Lock()
 	defer n.roles.mu.Unlock()
-	l.cancel()
+	leader.cancel()
 	n.leader.Store(nil)
 }
 
@@ -146,19 +150,21 @@ func (n *Node) updateFollowerRole(r *raft.Raft) {
 	if n.leader.Load() != nil {
 		return
 	}
+
 	addr, id := r.LeaderWithID()
 	role := Role{Term: r.CurrentTerm()}
 	// Do not name a JournalNode as the leader: it is about to transfer leadership to a NameNode.
 	if name := peerName(id); id != n.id && name != n.opt.Journal {
 		role.Leader, role.Addr = name, string(addr)
 	}
+
 	n.electionDelay.setLeaderKnown(id != "")
 	n.roles.setRoleLocked(role)
 	n.startMonitoringLeader(id, addr)
 }
 
 // activateLeadership makes this node active once all entries of earlier terms are applied.
-func (n *Node) activateLeadership(r *raft.Raft, l *leadership) {
+func (n *Node) activateLeadership(r *raft.Raft, leader *leadership) {
 	for {
 		err := failFutureOnShutdown(r.Barrier(0), n.raftDone).Error()
 		if err == nil {
@@ -166,53 +172,53 @@ func (n *Node) activateLeadership(r *raft.Raft, l *leadership) {
 		}
 		// A transfer from an earlier term blocks the barrier until its request has timed out.
 		blocked := errors.Is(err, raft.ErrLeadershipTransferInProgress)
-		if !blocked || backoff.Sleep(l.ctx, activateRetryDelay) != nil {
-			l.cancel()
+		if !blocked || backoff.Sleep(leader.ctx, activateRetryDelay) != nil {
+			leader.cancel()
 			return
 		}
 	}
 
 	if n.isJournalNode() {
-		n.transferLeadershipToNameNode(l)
+		n.transferLeadershipToNameNode(leader)
 		return
 	}
 
-	l.updateTermProbers()
+	leader.updateTermProbers()
 	notLeader := n.notLeaderError()
 	n.roles.mu.Lock()
-	ready := l.ctx.Err() == nil && n.HistoryConflictError() == nil
+	ready := leader.ctx.Err() == nil && n.HistoryConflictError() == nil
 	if ready {
 		// Another leader may have answered the retries of the calls that are still queued.
 		n.rep.FailQueuedProposals(notLeader)
-		n.leader.Store(l)
-		n.roles.setRoleLocked(Role{IsLeader: true, Term: l.term, Leader: n.opt.Name, Addr: n.opt.Addr})
+		n.leader.Store(leader)
+		n.roles.setRoleLocked(Role{IsLeader: true, Term: leader.term, Leader: n.opt.Name, Addr: n.opt.Addr})
 	}
 	n.roles.mu.Unlock()
 	if ready {
-		l.updateTermProbers() // pick up membership changes that were applied during activation
+		leader.updateTermProbers() // pick up membership changes that were applied during activation
 	}
 }
 
 // handleAppliedMembershipChange reacts to an applied Raft configuration change: it updates the
 // voters that the leader probes, and logs the new membership. It runs on the apply goroutine and
 // ignores other kinds of entries.
-func (n *Node) handleAppliedMembershipChange(e *journal.Entry) {
-	if e.Kind != journal.KindMembers {
+func (n *Node) handleAppliedMembershipChange(entry *journal.Entry) {
+	if entry.Kind != journal.KindMembers {
 		return
 	}
-	if l := n.leader.Load(); l != nil {
-		l.updateTermProbers()
+	if leader := n.leader.Load(); leader != nil {
+		leader.updateTermProbers()
 	}
 
 	r := n.raft.Load()
 	if r == nil {
 		return
 	}
-	now := r.GetConfiguration().Configuration()
-	isCurrent := string(raft.EncodeConfiguration(now)) == string(e.Data)
+	current := r.GetConfiguration().Configuration()
+	isCurrent := string(raft.EncodeConfiguration(current)) == string(entry.Data)
 	if isCurrent { // replay also applies old configurations
-		n.opt.Logger.Info("Raft membership changed", "peers", fmt.Sprint(describeServers(now)))
-		n.warnIfEvenVoters(int(countVoters(now)))
+		n.opt.Logger.Info("Raft membership changed", "peers", fmt.Sprint(describeServers(current)))
+		n.warnIfEvenVoters(int(countVoters(current)))
 	}
 }
 
@@ -228,7 +234,8 @@ func (n *Node) warnIfEvenVoters(numVoters int) {
 	case numVoters == 2:
 		n.opt.Logger.Warn("the Raft group has two voters and tolerates no failure; add a third")
 	default:
-		n.opt.Logger.Warn("the Raft group has an even number of voters, which tolerates no more failures than one voter fewer", "voters", numVoters)
+		n.opt.Logger.Warn("the Raft group has an even number of voters, "+
+			"which tolerates no more failures than one voter fewer", "voters", numVoters)
 	}
 }
 
@@ -289,22 +296,22 @@ func (n *Node) proposeLoop() {
 		future := failFutureOnShutdown(n.raft.Load().Apply(batch.Data, 0), n.raftDone)
 		<-n.proposeLock
 
-		a := batchResult{batch: batch, err: future.Error()}
-		if a.err == nil {
-			a.outcome = future.Response()
+		result := batchResult{batch: batch, err: future.Error()}
+		if result.err == nil {
+			result.outcome = future.Response()
 		}
-		n.results <- a
+		n.results <- result
 	}
 }
 
 // deliverProposalResults passes the results of batches to their proposers, in log order.
 func (n *Node) deliverProposalResults() {
-	for a := range n.results {
-		if a.err != nil {
-			a.batch.Fail(n.translateApplyError(a.err))
+	for result := range n.results {
+		if result.err != nil {
+			result.batch.Fail(n.translateApplyError(result.err))
 			continue
 		}
-		a.batch.Complete(a.outcome)
+		result.batch.Complete(result.outcome)
 	}
 }
 
@@ -329,5 +336,9 @@ func (n *Node) translateApplyError(err error) error {
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		return n.notLeaderError() // raft has not appended the entry to its log
 	}
-	return &dfs.Error{Kind: dfs.Standby, Msg: fmt.Sprintf("NameNode %s is no longer active, outcome unknown: %v", n.opt.Name, err), Err: ErrOutcomeUnknown}
+	return &dfs.Error{
+		Kind: dfs.Standby,
+		Msg:  fmt.Sprintf("NameNode %s is no longer active, outcome unknown: %v", n.opt.Name, err),
+		Err:  ErrOutcomeUnknown,
+	}
 }

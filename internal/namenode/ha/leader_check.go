@@ -70,9 +70,14 @@ func (co *Controller) AwaitLeader(ctx context.Context) error {
 func (co *Controller) ConfirmTermForResponses(ctx context.Context, term uint64) error {
 	for begun := time.Now(); ; {
 		err := co.ConfirmTerm(ctx, term)
-		if err == nil || co.awaitLeader(ctx, 0) != nil || co.ActiveTerm() != term || time.Since(begun) >= electionWait {
+		if err == nil {
+			return nil
+		}
+		isStillActive := co.awaitLeader(ctx, 0) == nil && co.ActiveTerm() == term
+		if !isStillActive || time.Since(begun) >= electionWait {
 			return err
 		}
+
 		// No new leader is known yet. Pause before confirming the term again, to avoid a busy loop.
 		select {
 		case <-time.After(standbyRejectDelay):
@@ -85,13 +90,14 @@ func (co *Controller) ConfirmTermForResponses(ctx context.Context, term uint64) 
 func (co *Controller) awaitLeader(ctx context.Context, rejectDelay time.Duration) error {
 	begun := time.Now()
 	for {
-		r, changed := co.currentRole()
+		role, changed := co.currentRole()
 		err := co.service.CheckActive()
 		if err == nil {
 			return nil
 		}
+
 		wait := electionWait
-		if r.Leader != "" && !r.IsLeader && co.pendingTakeovers.Load() == 0 {
+		if role.Leader != "" && !role.IsLeader && co.pendingTakeovers.Load() == 0 {
 			wait = rejectDelay
 		}
 		wait -= time.Since(begun)
@@ -126,9 +132,10 @@ const (
 
 // AwaitApplied waits until transaction id is applied, and fails if that takes too long.
 func (co *Controller) AwaitApplied(ctx context.Context, id dfs.TxID) error {
-	if at := co.AppliedTxID(); id > at && id-at > maxObserverLag {
-		return dfs.Errorf(dfs.Retriable, "transaction %d is not applied, %d is", id, at)
+	if applied := co.AppliedTxID(); id > applied && id-applied > maxObserverLag {
+		return dfs.Errorf(dfs.Retriable, "transaction %d is not applied, %d is", id, applied)
 	}
+
 	fairqueue.StepAside(ctx)
 	ctx, cancel := context.WithTimeout(ctx, observerCatchUpTimeout)
 	defer cancel()
@@ -143,17 +150,19 @@ func (co *Controller) MedianClockOffset(ctx context.Context) time.Duration {
 	if co.IsStandalone() {
 		return 0
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, clockQueryTimeout)
 	defer cancel()
-	var ahead []time.Duration
+	var offsets []time.Duration
 	for _, m := range co.node.Members(ctx) {
 		if m.Err == nil && m.Voter {
-			ahead = append(ahead, m.Clock)
+			offsets = append(offsets, m.Clock)
 		}
 	}
-	if len(ahead) == 0 {
+
+	if len(offsets) == 0 {
 		return 0
 	}
-	slices.Sort(ahead)
-	return ahead[(len(ahead)-1)/2]
+	slices.Sort(offsets)
+	return offsets[(len(offsets)-1)/2]
 }

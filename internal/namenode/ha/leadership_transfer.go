@@ -52,30 +52,33 @@ func (r *resignation) isPending() bool { return r.term.Load() > 0 }
 // or reads. Leadership goes to the next peer that calls RequestLeadership, or else to the next one
 // by name. If no other peer can lead, Resign fails and this node stays the leader.
 func (n *Node) Resign(ctx context.Context) error {
-	l := n.leader.Load()
-	if l == nil {
+	leader := n.leader.Load()
+	if leader == nil {
 		return n.notLeaderError()
 	}
 	if _, err := n.transferCandidates(ctx); err != nil {
 		return err
 	}
-	if err := n.acquireProposeLock(ctx); err != nil { // let the proposal in flight be submitted first
+
+	// Let the proposal in flight be submitted first.
+	if err := n.acquireProposeLock(ctx); err != nil {
 		return err
 	}
 	defer func() { <-n.proposeLock }()
 	n.roles.mu.Lock()
 	defer n.roles.mu.Unlock()
-	if !n.leader.CompareAndSwap(l, nil) {
+	if !n.leader.CompareAndSwap(leader, nil) {
 		return nil // leadership was already lost
 	}
+
 	select {
 	case <-n.roles.resignation.claimed: // discard a signal left by an earlier resignation
 	default:
 	}
-	n.roles.resignation.term.Store(l.term)
-	l.cancel()
-	n.roles.setRoleLocked(Role{Term: l.term})
-	n.roles.resignation.started <- l.term
+	n.roles.resignation.term.Store(leader.term)
+	leader.cancel()
+	n.roles.setRoleLocked(Role{Term: leader.term})
+	n.roles.resignation.started <- leader.term
 	return nil
 }
 
@@ -89,6 +92,8 @@ func (n *Node) transferAfterResignLoop() {
 		case <-n.ctx.Done():
 			return
 		}
+
+		// Wait for a peer to request leadership, or else choose one.
 		var err error
 		select {
 		case <-n.roles.resignation.claimed:
@@ -98,11 +103,13 @@ func (n *Node) transferAfterResignLoop() {
 		case <-n.ctx.Done():
 			return
 		}
+
 		// Clear the resigned state, unless this node has resigned again in a later term.
 		n.roles.resignation.term.CompareAndSwap(term, 0)
 		if err == nil || dfs.Is(err, dfs.Standby) {
 			continue
 		}
+
 		n.opt.Logger.Warn("no other NameNode took over; this one is active again", "err", err)
 		select {
 		case n.roles.resignation.refused <- term:
@@ -129,29 +136,33 @@ func (n *Node) awaitLeadershipTransfer() error {
 func (n *Node) transferCandidates(ctx context.Context) (names []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, n.opt.ElectionTimeout/2)
 	defer cancel()
-	var reasons, last []string
-	list := n.Members(ctx)
-	slices.SortFunc(list, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-	own := slices.IndexFunc(list, func(m Member) bool { return m.Name == n.opt.Name })
-	for i := range list {
-		switch m := &list[(own+1+i)%len(list)]; {
+
+	var reasons, lastResort []string
+	members := n.Members(ctx)
+	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	own := slices.IndexFunc(members, func(m Member) bool { return m.Name == n.opt.Name })
+	for i := range members {
+		m := &members[(own+1+i)%len(members)]
+		switch {
 		case m.Name == n.opt.Name || m.Name == n.opt.Journal:
 		case m.Err != nil:
 			reasons = append(reasons, m.Name+" does not respond")
 		case !m.Voter:
 			reasons = append(reasons, m.Name+" is not a voter yet")
 		case m.Yields || m.Applied+maxCandidateLag < n.AppliedTxID():
-			last = append(last, m.Name)
+			lastResort = append(lastResort, m.Name)
 		default:
 			names = append(names, m.Name)
 		}
 	}
-	names = append(names, last...)
+
+	names = append(names, lastResort...)
 	if len(names) == 0 {
 		if reasons == nil {
 			reasons = []string{"there is none"}
 		}
-		return nil, dfs.Errorf(dfs.IllegalState, "no other NameNode can take over: %s", strings.Join(reasons, ", "))
+		return nil, dfs.Errorf(dfs.IllegalState, "no other NameNode can take over: %s",
+			strings.Join(reasons, ", "))
 	}
 	return names, nil
 }
@@ -169,16 +180,20 @@ func (n *Node) TransferLeadership(ctx context.Context, name string) error {
 			return err
 		}
 	}
+
 	if err := n.acquireProposeLock(ctx); err != nil {
 		return err
 	}
 	defer func() { <-n.proposeLock }()
+
+	// Tell transferAfterResignLoop that it need not choose a successor.
 	if name != "" && n.roles.resignation.isPending() {
 		select {
 		case n.roles.resignation.claimed <- struct{}{}:
 		default:
 		}
 	}
+
 	var errs []error
 	for _, name := range names {
 		if !n.canTransferLeadership() {
@@ -213,12 +228,16 @@ func (n *Node) transferLeadershipTo(ctx context.Context, name string) error {
 			return nil
 		}
 		if n.lagsSinceFailedTransfer(ctx, s) {
-			return dfs.Errorf(dfs.IllegalState, "NameNode %s has not caught up since it failed to take over", name)
+			return dfs.Errorf(dfs.IllegalState,
+				"NameNode %s has not caught up since it failed to take over", name)
 		}
+
 		delete(n.failedTransfers, s.ID)
-		if err := waitForRaftFuture(ctx, failFutureOnShutdown(r.LeadershipTransferToServer(s.ID, s.Address), n.raftDone)); err != nil {
+		future := failFutureOnShutdown(r.LeadershipTransferToServer(s.ID, s.Address), n.raftDone)
+		if err := waitForRaftFuture(ctx, future); err != nil {
 			n.failedTransfers[s.ID] = r.LastIndex()
-			return fmt.Errorf("ha: NameNode %s stays active, because %s did not take over: %w", n.opt.Name, name, err)
+			return fmt.Errorf("ha: NameNode %s stays active, because %s did not take over: %w",
+				n.opt.Name, name, err)
 		}
 		return nil
 	}
@@ -233,6 +252,7 @@ func (n *Node) lagsSinceFailedTransfer(ctx context.Context, s raft.Server) bool 
 	if !failed {
 		return false
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, n.opt.ElectionTimeout/2)
 	defer cancel()
 	status, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
@@ -244,6 +264,7 @@ func (n *Node) lagsSinceFailedTransfer(ctx context.Context, s raft.Server) bool 
 func (n *Node) RequestLeadership(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 8*n.opt.ElectionTimeout)
 	defer cancel()
+
 	for n.leader.Load() == nil {
 		_, err := n.callLeader(ctx, controlRequest{What: reqTransferLeadership, ID: string(n.id)})
 		if err == nil {

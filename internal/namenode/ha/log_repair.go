@@ -15,25 +15,31 @@ import (
 //
 // The repaired node keeps its server ID. It may have lost entries that it had acknowledged, so it
 // does not vote until it has caught up with a leader.
-func (n *Node) openReplicatedLog(ctx context.Context, journalOpts journal.Options) (*journal.ReplicatedLog, error) {
-	rep, err := journal.OpenReplicatedLog(ctx, journalOpts)
+func (n *Node) openReplicatedLog(
+	ctx context.Context, journalOpts journal.Options,
+) (*journal.ReplicatedLog, error) {
+	replicatedLog, err := journal.OpenReplicatedLog(ctx, journalOpts)
 	if err == nil || !journal.IsSalvageable(err) || !n.hasPeers() {
-		return rep, err
+		return replicatedLog, err
 	}
-	n.opt.Logger.Error("this NameNode's edit log or image is corrupt; it will fetch the missing part from the active NameNode", "err", err)
-	if lerr := n.waitForOtherLeader(ctx, journalOpts); lerr != nil {
-		return nil, errors.Join(err, lerr)
+
+	n.opt.Logger.Error("this NameNode's edit log or image is corrupt; "+
+		"it will fetch the missing part from the active NameNode", "err", err)
+	if waitErr := n.waitForOtherLeader(ctx, journalOpts); waitErr != nil {
+		return nil, errors.Join(err, waitErr)
 	}
-	mark := func(vote string) string {
-		p, err := parseHardState(vote)
+
+	markRecovering := func(text string) string {
+		state, err := parseHardState(text)
 		if err != nil {
-			return vote // unparsable hard state: the peer will rejoin with a new server ID
+			return text // unparsable hard state: the peer will rejoin with a new server ID
 		}
-		p.State = stateRecovering
-		return p.String()
+		state.State = stateRecovering
+		return state.String()
 	}
-	if serr := journal.SalvageCorruptDirs(journalOpts.FS, journalOpts.Dirs, journalOpts.EditsDirs, mark); serr != nil {
-		return nil, errors.Join(err, fmt.Errorf("ha: salvage the intact part of the log: %w", serr))
+	salvageErr := journal.SalvageCorruptDirs(journalOpts.FS, journalOpts.Dirs, journalOpts.EditsDirs, markRecovering)
+	if salvageErr != nil {
+		return nil, errors.Join(err, fmt.Errorf("ha: salvage the intact part of the log: %w", salvageErr))
 	}
 	return journal.OpenReplicatedLog(ctx, journalOpts)
 }
@@ -47,8 +53,10 @@ func (n *Node) saveImageOnDemandLoop() {
 		case <-n.ctx.Done():
 			return
 		}
+
 		err := n.rep.SaveFreshImage(n.ctx)
-		n.opt.Logger.Warn("cannot send another NameNode the entries that it is missing; wrote a new image for it", "txid", n.AppliedTxID(), "err", err)
+		n.opt.Logger.Warn("cannot send another NameNode the entries that it is missing; wrote a new image for it",
+			"txid", n.AppliedTxID(), "err", err)
 	}
 }
 
@@ -59,19 +67,19 @@ func (n *Node) checkServerIDNotInUse(ctx context.Context) error {
 		if s.ID != n.id || string(s.Address) == n.opt.Addr {
 			continue
 		}
+
 		dialer, err := newPeerDialer(&n.opt, n.historyID())
 		if err != nil {
 			return err
 		}
+
 		ctx, cancel := context.WithTimeout(ctx, 2*n.opt.ElectionTimeout)
 		defer cancel()
-		if a, err := dialer.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus}); err == nil && a.ID == string(n.id) {
-			return dfs.Errorf(
-				dfs.IllegalState,
+		status, err := dialer.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
+		if err == nil && status.ID == string(n.id) {
+			return dfs.Errorf(dfs.IllegalState,
 				"ha: NameNode %s is alive at %s: was its directory copied? Remove the copy and run bootstrapStandby",
-				n.opt.Name,
-				s.Address,
-			)
+				n.opt.Name, s.Address)
 		}
 	}
 	return nil
@@ -92,17 +100,19 @@ func (n *Node) waitForOtherLeader(ctx context.Context, journalOpts journal.Optio
 	if err != nil {
 		return err
 	}
-	s, err := newPeerDialer(&n.opt, newHistoryID(cluster, ""))
+	dialer, err := newPeerDialer(&n.opt, newHistoryID(cluster, ""))
 	if err != nil {
 		return err
 	}
+
 	for {
-		a, err := sendToLeader(ctx, s, "", n.opt.Peers, controlRequest{What: reqStatus})
-		if err == nil && a.Cluster == cluster {
+		leader, err := sendToLeader(ctx, dialer, "", n.opt.Peers, controlRequest{What: reqStatus})
+		if err == nil && leader.Cluster == cluster {
 			return nil
 		}
 		if err == nil {
-			err = dfs.Errorf(dfs.IllegalState, "ha: the other NameNodes belong to cluster %s", a.Cluster.ClusterID)
+			err = dfs.Errorf(dfs.IllegalState, "ha: the other NameNodes belong to cluster %s",
+				leader.Cluster.ClusterID)
 		}
 		select {
 		case <-time.After(n.opt.ElectionTimeout):

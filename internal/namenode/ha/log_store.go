@@ -49,22 +49,22 @@ func (s *logStore) isDiskStalled(timeout time.Duration) bool {
 const controlEntryMark = 0xf0
 
 func toJournalEntry(l *raft.Log) (journal.Entry, error) {
-	e := journal.Entry{Entry: editlog.Entry{Index: l.Index, Term: l.Term}, Data: l.Data}
+	entry := journal.Entry{Entry: editlog.Entry{Index: l.Index, Term: l.Term}, Data: l.Data}
 	switch l.Type {
 	case raft.LogCommand:
 		if len(l.Data) >= 2 && l.Data[0] == controlEntryMark {
-			e.Kind, e.Data = uint16(l.Data[1]), l.Data[2:]
+			entry.Kind, entry.Data = uint16(l.Data[1]), l.Data[2:]
 		}
 	case raft.LogNoop:
-		e.Kind = journal.KindNoop
+		entry.Kind = journal.KindNoop
 	case raft.LogBarrier:
-		e.Kind = journal.KindBarrier
+		entry.Kind = journal.KindBarrier
 	case raft.LogConfiguration:
-		e.Kind, e.Voters = journal.KindMembers, countVoters(raft.DecodeConfiguration(l.Data))
+		entry.Kind, entry.Voters = journal.KindMembers, countVoters(raft.DecodeConfiguration(l.Data))
 	default:
-		return e, dfs.Errorf(dfs.Unsupported, "ha: unexpected Raft log entry type %s", l.Type)
+		return entry, dfs.Errorf(dfs.Unsupported, "ha: unexpected Raft log entry type %s", l.Type)
 	}
-	return e, nil
+	return entry, nil
 }
 
 func countVoters(c raft.Configuration) (n uint16) {
@@ -76,9 +76,9 @@ func countVoters(c raft.Configuration) (n uint16) {
 	return n
 }
 
-func toRaftLog(e journal.Entry, l *raft.Log) {
-	*l = raft.Log{Index: e.Index, Term: e.Term, Data: e.Data}
-	switch e.Kind {
+func toRaftLog(entry journal.Entry, l *raft.Log) {
+	*l = raft.Log{Index: entry.Index, Term: entry.Term, Data: entry.Data}
+	switch entry.Kind {
 	case journal.KindRecords:
 	case journal.KindNoop:
 		l.Type = raft.LogNoop
@@ -87,7 +87,7 @@ func toRaftLog(e journal.Entry, l *raft.Log) {
 	case journal.KindMembers:
 		l.Type = raft.LogConfiguration
 	default:
-		l.Data = encodeControlEntry(e.Kind, e.Data)
+		l.Data = encodeControlEntry(entry.Kind, entry.Data)
 	}
 }
 
@@ -107,7 +107,7 @@ func (s *logStore) LastIndex() (uint64, error) {
 
 // GetLog reads the entry at index into l, or returns raft.ErrLogNotFound.
 func (s *logStore) GetLog(index uint64, l *raft.Log) error {
-	e, err := s.rep.Entry(index)
+	entry, err := s.rep.Entry(index)
 	isPhantom := errors.Is(err, journal.ErrNoEntry) &&
 		index <= s.phantomIndex.Load() && index > s.rep.AppliedPosition().Index
 	switch {
@@ -119,7 +119,7 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 			s.requestNewImage()
 		}
 		return raft.ErrLogNotFound
-	case e.IsTermOnly() && s.mayBeReplicatingEntry(index):
+	case entry.IsTermOnly() && s.mayBeReplicatingEntry(index):
 		return raft.ErrLogNotFound
 	}
 
@@ -133,7 +133,7 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 		}
 	}
 
-	toRaftLog(e, l)
+	toRaftLog(entry, l)
 	return nil
 }
 
@@ -248,12 +248,12 @@ func (m raftStateMachine) ApplyBatch(logs []*raft.Log) []any {
 
 // Apply applies one committed entry and returns its result.
 func (m raftStateMachine) Apply(l *raft.Log) any {
-	e, err := toJournalEntry(l)
+	entry, err := toJournalEntry(l)
 	if err != nil {
 		return nil // unreachable: StoreLogs rejects entries that cannot be decoded
 	}
-	result := m.n.rep.Apply(e)
-	m.n.handleAppliedMembershipChange(&e)
+	result := m.n.rep.Apply(entry)
+	m.n.handleAppliedMembershipChange(&entry)
 	return result
 }
 
@@ -271,12 +271,17 @@ func (m raftStateMachine) Restore(source io.ReadCloser) error {
 // snapshotStore implements raft.SnapshotStore with the journal's fsimages.
 type snapshotStore struct{ log *logStore }
 
-func toSnapshotMeta(at journal.RaftPosition, size int64) *raft.SnapshotMeta {
+func toSnapshotMeta(position journal.RaftPosition, size int64) *raft.SnapshotMeta {
 	meta := &raft.SnapshotMeta{
-		Version: 1, ID: fmt.Sprint(at.Index), Index: at.Index, Term: at.Term, Size: size, ConfigurationIndex: at.MembersAt,
+		Version:            1,
+		ID:                 fmt.Sprint(position.Index),
+		Index:              position.Index,
+		Term:               position.Term,
+		Size:               size,
+		ConfigurationIndex: position.MembersAt,
 	}
-	if len(at.Members) > 0 {
-		meta.Configuration = raft.DecodeConfiguration(at.Members)
+	if len(position.Members) > 0 {
+		meta.Configuration = raft.DecodeConfiguration(position.Members)
 	}
 	return meta
 }
@@ -285,11 +290,12 @@ func toSnapshotMeta(at journal.RaftPosition, size int64) *raft.SnapshotMeta {
 // snapshot, so that no entry is applied twice.
 func (s snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	if s.log.raft.Load() == nil {
-		if at := s.log.rep.AppliedPosition(); at.Index > 0 {
-			return []*raft.SnapshotMeta{toSnapshotMeta(at, 0)}, nil
+		if applied := s.log.rep.AppliedPosition(); applied.Index > 0 {
+			return []*raft.SnapshotMeta{toSnapshotMeta(applied, 0)}, nil
 		}
 		return nil, nil
 	}
+
 	meta, image, err := s.Open("")
 	if err != nil {
 		return nil, err
@@ -307,17 +313,27 @@ func (s snapshotStore) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 }
 
 // Create returns a sink for an fsimage that the leader is sending.
-func (s snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, _ raft.Configuration, _ uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	if at := s.log.rep.AppliedPosition(); index <= at.Index {
+func (s snapshotStore) Create(
+	_ raft.SnapshotVersion, index, term uint64, _ raft.Configuration, _ uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
+	if applied := s.log.rep.AppliedPosition(); index <= applied.Index {
 		// This follower has meanwhile caught up. Installing the fsimage would undo acknowledged
 		// edits.
-		return nil, dfs.Errorf(dfs.IllegalState, "ha: the image of entry %d is out of date: entry %d is already applied", index, at.Index)
+		return nil, dfs.Errorf(dfs.IllegalState,
+			"ha: the image of entry %d is out of date: entry %d is already applied", index, applied.Index)
 	}
-	in, err := s.log.rep.ReceiveImage()
+
+	incoming, err := s.log.rep.ReceiveImage()
 	if err != nil {
 		return nil, err
 	}
-	return &snapshotSink{IncomingImage: in, log: s.log, index: index, term: term, begun: time.Now()}, nil
+	return &snapshotSink{
+		IncomingImage: incoming,
+		log:           s.log,
+		index:         index,
+		term:          term,
+		begun:         time.Now(),
+	}, nil
 }
 
 type snapshotSink struct {

@@ -51,6 +51,7 @@ func (n *Node) becomeVoter() {
 			logged = err.Error()
 			n.opt.Logger.Warn("the Raft group has not accepted this NameNode yet", "err", err)
 		}
+
 		if backoff.Sleep(n.ctx, delays.NextBackOff()) != nil {
 			return
 		}
@@ -64,28 +65,30 @@ func (n *Node) becomeVoter() {
 // opposite order, it would count toward the quorum while refusing to vote, and could block an
 // election.
 func (n *Node) requestMembership() (bool, error) {
-	p := n.stable.currentHardState()
-	q := controlRequest{What: reqJoin, ID: string(n.id), Addr: n.opt.Addr, Group: p.Group}
+	state := n.stable.currentHardState()
+	req := controlRequest{What: reqJoin, ID: string(n.id), Addr: n.opt.Addr, Group: state.Group}
 	servers := n.raft.Load().GetConfiguration().Configuration().Servers
-	q.Voter = slices.ContainsFunc(servers, func(s raft.Server) bool {
+	req.Voter = slices.ContainsFunc(servers, func(s raft.Server) bool {
 		return s.ID == n.id && s.Suffrage == raft.Voter
 	})
-	if p.State == "" {
-		q.Applied = n.rep.AppliedPosition().Index
+	if state.State == "" {
+		req.Applied = n.rep.AppliedPosition().Index
 	}
-	a, err := n.callLeader(n.ctx, q)
+
+	resp, err := n.callLeader(n.ctx, req)
 	if err != nil {
 		return false, err
 	}
-	if p.State != "" && !n.waitForLogIndex(a.Index) {
+
+	if state.State != "" && !n.waitForLogIndex(resp.Index) {
 		return false, nil
 	}
-	if !a.Voter {
+	if !resp.Voter {
 		n.requestCommitIndex() // catch up quickly: promotion to voter depends on the applied index
 	}
-	return a.Voter, n.stable.updateHardState(func(p *hardState) {
-		p.State = ""
-		p.Group = cmp.Or(p.Group, a.Group)
+	return resp.Voter, n.stable.updateHardState(func(stored *hardState) {
+		stored.State = ""
+		stored.Group = cmp.Or(stored.Group, resp.Group)
 	})
 }
 
@@ -105,26 +108,29 @@ func (n *Node) waitForLogIndex(index uint64) bool {
 }
 
 // callLeader finds the leader and sends it a control request.
-func (n *Node) callLeader(ctx context.Context, q controlRequest) (resp controlResponse, err error) {
+func (n *Node) callLeader(ctx context.Context, req controlRequest) (resp controlResponse, err error) {
 	// A leader whose own address has changed handles its join request itself.
-	if q.What == reqJoin && n.Role().IsLeader {
-		resp = n.handleControlRequest(&q)
+	if req.What == reqJoin && n.Role().IsLeader {
+		resp = n.handleControlRequest(&req)
 		return resp, resp.toError()
 	}
-	return sendToLeader(ctx, n.streams, n.Role().Addr, n.opt.Peers, q)
+	return sendToLeader(ctx, n.streams, n.Role().Addr, n.opt.Peers, req)
 }
 
-func sendToLeader(ctx context.Context, s *peerNetwork, leaderAddrHint string, peers map[string]string, q controlRequest) (controlResponse, error) {
-	a, addr, err := findLeader(ctx, s, append(slices.Collect(maps.Values(peers)), leaderAddrHint))
-	if err != nil || q.What == reqStatus {
-		return a, err
+func sendToLeader(
+	ctx context.Context, network *peerNetwork, leaderAddrHint string, peers map[string]string, req controlRequest,
+) (controlResponse, error) {
+	resp, addr, err := findLeader(ctx, network, append(slices.Collect(maps.Values(peers)), leaderAddrHint))
+	if err != nil || req.What == reqStatus {
+		return resp, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 8*s.opt.ElectionTimeout)
+
+	ctx, cancel := context.WithTimeout(ctx, 8*network.opt.ElectionTimeout)
 	defer cancel()
-	if a, err = s.sendControlRequest(ctx, addr, q); err != nil {
-		return a, errors.Join(errNoLeader, err) // it may have stopped since it was found
+	if resp, err = network.sendControlRequest(ctx, addr, req); err != nil {
+		return resp, errors.Join(errNoLeader, err) // it may have stopped since it was found
 	}
-	return a, a.toError()
+	return resp, resp.toError()
 }
 
 func (r *controlResponse) toError() error {
@@ -142,16 +148,19 @@ var errNoLeader = errors.New("ha: no active NameNode was found")
 
 // findLeader returns the leader's status and address. It queries all addresses, and any leader
 // address in the responses, concurrently, so that an unresponsive peer causes no delay.
-func findLeader(ctx context.Context, s *peerNetwork, addrs []string) (status controlResponse, addr string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 4*s.opt.ElectionTimeout)
+func findLeader(
+	ctx context.Context, network *peerNetwork, addrs []string,
+) (status controlResponse, addr string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 4*network.opt.ElectionTimeout)
 	defer cancel()
+
 	type result struct {
 		controlResponse
 		addr string
 		err  error
 	}
 	results := make(chan result)
-	visited := map[string]bool{"": true, s.opt.Addr: true}
+	visited := map[string]bool{"": true, network.opt.Addr: true}
 	outstanding := map[string]bool{}
 	ask := func(addr string) {
 		if visited[addr] {
@@ -159,26 +168,28 @@ func findLeader(ctx context.Context, s *peerNetwork, addrs []string) (status con
 		}
 		visited[addr], outstanding[addr] = true, true
 		go func() {
-			a, err := s.sendControlRequest(ctx, addr, controlRequest{What: reqStatus})
+			resp, err := network.sendControlRequest(ctx, addr, controlRequest{What: reqStatus})
 			select {
-			case results <- result{a, addr, err}:
+			case results <- result{resp, addr, err}:
 			case <-ctx.Done():
 			}
 		}()
 	}
+
 	for _, addr := range addrs {
 		ask(addr)
 	}
+
 	errs := []error{errNoLeader}
 	for len(outstanding) > 0 {
 		select {
-		case h := <-results:
-			delete(outstanding, h.addr)
-			if h.err == nil && (h.Role.IsLeader || h.Resigned) {
-				return h.controlResponse, h.addr, nil
+		case reply := <-results:
+			delete(outstanding, reply.addr)
+			if reply.err == nil && (reply.Role.IsLeader || reply.Resigned) {
+				return reply.controlResponse, reply.addr, nil
 			}
-			errs = append(errs, h.err)
-			ask(h.Role.Addr)
+			errs = append(errs, reply.err)
+			ask(reply.Role.Addr)
 		case <-ctx.Done():
 			for _, addr := range slices.Sorted(maps.Keys(outstanding)) {
 				errs = append(errs, noResponseError(addr, ctx.Err()))
@@ -208,39 +219,44 @@ type Member struct {
 // Members queries the status of every peer in the Raft configuration.
 func (n *Node) Members(ctx context.Context) []Member {
 	servers := n.raft.Load().GetConfiguration().Configuration().Servers
-	list := make([]Member, len(servers))
+	members := make([]Member, len(servers))
 	done := make(chan struct{})
 	for i, s := range servers {
-		m := &list[i]
-		*m = Member{Name: peerName(s.ID), Addr: string(s.Address), Voter: s.Suffrage == raft.Voter}
+		member := &members[i]
+		*member = Member{Name: peerName(s.ID), Addr: string(s.Address), Voter: s.Suffrage == raft.Voter}
 		go func() {
 			defer func() { done <- struct{}{} }()
 			if s.ID == n.id {
-				m.Role = n.Role()
-				m.Applied = n.AppliedTxID()
-				m.Upgrade = n.opt.upgradeStatus()
-				m.Yields = n.electionDelay.enabled.Load()
+				member.Role = n.Role()
+				member.Applied = n.AppliedTxID()
+				member.Upgrade = n.opt.upgradeStatus()
+				member.Yields = n.electionDelay.enabled.Load()
 				return
 			}
+
 			start := time.Now()
-			a, err := n.streams.sendControlRequest(ctx, m.Addr, controlRequest{What: reqStatus})
-			if err == nil && a.ID != string(s.ID) {
-				a, err = controlResponse{}, errWrongPeer
+			status, err := n.streams.sendControlRequest(ctx, member.Addr, controlRequest{What: reqStatus})
+			if err == nil && status.ID != string(s.ID) {
+				status, err = controlResponse{}, errWrongPeer
 			}
-			m.Role = a.Role
-			m.Applied = a.Applied
-			m.Yields = a.Yields
-			m.Upgrade = a.Upgrade
-			m.Err = err
+
+			member.Role = status.Role
+			member.Applied = status.Applied
+			member.Yields = status.Yields
+			member.Upgrade = status.Upgrade
+			member.Err = err
 			if err == nil {
-				m.Clock = time.UnixMilli(a.Now).Sub(start.Add(n.opt.ClockOffset() + time.Since(start)/2))
+				// Assume that the peer read its clock halfway through the round trip.
+				ownClock := start.Add(n.opt.ClockOffset() + time.Since(start)/2)
+				member.Clock = time.UnixMilli(status.Now).Sub(ownClock)
 			}
 		}()
 	}
+
 	for range servers {
 		<-done
 	}
-	return list
+	return members
 }
 
 // RemovePeer removes a peer from the Raft group. The peer need not be running, but a majority of
@@ -256,12 +272,14 @@ func (n *Node) RemovePeer(ctx context.Context, name string) error {
 	if err := n.checkQuorumWithoutPeer(ctx, name); err != nil {
 		return err
 	}
+
 	if name == n.opt.Name {
 		if err := n.TransferLeadership(ctx, ""); err != nil {
 			return err
 		}
 		return dfs.Errorf(dfs.Standby, "NameNode %s has transferred leadership for its removal", name)
 	}
+
 	r := n.raft.Load()
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		if peerName(s.ID) == name {
@@ -275,6 +293,7 @@ func (n *Node) RemovePeer(ctx context.Context, name string) error {
 func (n *Node) checkQuorumWithoutPeer(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.opt.ElectionTimeout)
 	defer cancel()
+
 	var down []string
 	up := 0
 	for _, m := range n.Members(ctx) {
@@ -286,8 +305,11 @@ func (n *Node) checkQuorumWithoutPeer(ctx context.Context, name string) error {
 			up++
 		}
 	}
+
 	if len(down) > 0 && up <= len(down) {
-		return dfs.Errorf(dfs.IllegalState, "without %s the NameNodes would have no quorum: first start or remove %s", name, strings.Join(down, ", "))
+		return dfs.Errorf(dfs.IllegalState,
+			"without %s the NameNodes would have no quorum: first start or remove %s",
+			name, strings.Join(down, ", "))
 	}
 	return nil
 }
@@ -295,18 +317,22 @@ func (n *Node) checkQuorumWithoutPeer(ctx context.Context, name string) error {
 // Bootstrap formats empty directories for a new peer, which receives the namespace from the leader
 // once it is opened. It gets the cluster's identity from Options.Peers, waiting until ctx ends for
 // one of them to start and be elected.
-func Bootstrap(ctx context.Context, fs vfs.FS, nameDirs, editsDirs []string, opt Options) (dfs.ClusterInfo, error) {
+func Bootstrap(
+	ctx context.Context, fs vfs.FS, nameDirs, editsDirs []string, opt Options,
+) (dfs.ClusterInfo, error) {
 	if err := opt.Validate(); err != nil {
 		return dfs.ClusterInfo{}, err
 	}
 	opt = opt.withDefaults()
+
 	empty, err := journal.NeedsFormat(fs, nameDirs, editsDirs)
 	if err != nil && !opt.Overwrite {
 		return dfs.ClusterInfo{}, err
 	}
+
 	// Wait for a leader only if the directories are empty. If they have data, the election may need
 	// this peer's vote and would never finish.
-	a, err := askLeaderIfNameIsFree(ctx, &opt, empty)
+	leader, err := askLeaderIfNameIsFree(ctx, &opt, empty)
 	if errors.Is(err, errNoLeader) && !empty && !opt.Overwrite {
 		return dfs.ClusterInfo{}, dfs.Errorf(dfs.AlreadyExists, "ha: %s already holds a namespace",
 			strings.Join(nameDirs, ", "))
@@ -314,25 +340,31 @@ func Bootstrap(ctx context.Context, fs vfs.FS, nameDirs, editsDirs []string, opt
 	if err != nil {
 		return dfs.ClusterInfo{}, err
 	}
-	p := hardState{ID: newServerID(opt.Name), State: stateJoining, Group: a.Group}
-	if err := journal.FormatRaftPeer(fs, nameDirs, editsDirs, a.Cluster, p.String(), opt.Overwrite); err != nil {
-		return dfs.ClusterInfo{}, fmt.Errorf("ha: initialize a NameNode of cluster %s: %w", a.Cluster.ClusterID, err)
+
+	state := hardState{ID: newServerID(opt.Name), State: stateJoining, Group: leader.Group}
+	err = journal.FormatRaftPeer(fs, nameDirs, editsDirs, leader.Cluster, state.String(), opt.Overwrite)
+	if err != nil {
+		return dfs.ClusterInfo{}, fmt.Errorf("ha: initialize a NameNode of cluster %s: %w",
+			leader.Cluster.ClusterID, err)
 	}
-	return a.Cluster, nil
+	return leader.Cluster, nil
 }
 
 // askLeaderIfNameIsFree asks the leader whether opt.Name is available for a new peer. Meanwhile, a
 // NameNode with empty directories answers its peers that it has no data.
 func askLeaderIfNameIsFree(ctx context.Context, opt *Options, dirsEmpty bool) (controlResponse, error) {
-	s, err := newPeerDialer(opt, historyID{})
+	dialer, err := newPeerDialer(opt, historyID{})
 	if err != nil {
 		return controlResponse{}, err
 	}
-	q := controlRequest{What: reqCheckName, ID: opt.Name}
-	a, err := sendToLeader(ctx, s, "", opt.Peers, q)
-	if !dirsEmpty && !opt.Overwrite || !opt.shouldRetryJoin(err) {
-		return a, err
+
+	req := controlRequest{What: reqCheckName, ID: opt.Name}
+	resp, err := sendToLeader(ctx, dialer, "", opt.Peers, req)
+	mayFormat := dirsEmpty || opt.Overwrite
+	if !mayFormat || !opt.shouldRetryJoin(err) {
+		return resp, err
 	}
+
 	if dirsEmpty {
 		// Failure to listen is ignored here: Open reports a port that is in use.
 		blank, err := listenAsUnformattedPeer(ctx, opt)
@@ -340,33 +372,36 @@ func askLeaderIfNameIsFree(ctx context.Context, opt *Options, dirsEmpty bool) (c
 			defer blank.close()
 		}
 	}
+
 	opt.Logger.Info("waiting for the active NameNode", "reason", err)
 	opt.OnWait(err.Error())
 	defer opt.OnWait("")
+
 	for rejections := 0; rejections < maxRejections && backoff.Sleep(ctx, opt.ElectionTimeout/8) == nil; {
-		last := err
-		a, err = sendToLeader(ctx, s, "", opt.Peers, q)
+		lastErr := err
+		resp, err = sendToLeader(ctx, dialer, "", opt.Peers, req)
 		if err != nil && ctx.Err() != nil {
-			return a, last
+			return resp, lastErr
 		}
 		if !opt.shouldRetryJoin(err) {
 			break
 		}
-		if s.isRejectedByPeers(ctx) {
+
+		if dialer.isRejectedByPeers(ctx) {
 			rejections++
 		} else {
 			rejections = 0
 		}
 	}
-	return a, err
+	return resp, err
 }
 
 // maxRejections is the number of consecutive rejections that show a misconfiguration. One shows
 // nothing, because a peer also hangs up when it stops, or replaces its listener as it starts.
 const maxRejections = 8
 
-// shouldRetryJoin reports whether a leader may yet accept a new peer after err. A JournalNode always
-// retries, because the one that it replaces may still be running.
+// shouldRetryJoin reports whether a leader may yet accept a new peer after err. A JournalNode
+// always retries, because the one that it replaces may still be running.
 func (o *Options) shouldRetryJoin(err error) bool {
 	return errors.Is(err, errNoLeader) || err != nil && o.Name == o.Journal
 }
@@ -378,6 +413,7 @@ func (n *peerNetwork) isRejectedByPeers(ctx context.Context) (isRejected bool) {
 		if r.err == nil {
 			return false
 		}
+
 		var opErr *net.OpError
 		isUnreachable := errors.As(r.err, &opErr) && opErr.Op == "dial"
 		isRejected = isRejected || !isUnreachable && !errors.Is(r.err, context.DeadlineExceeded)

@@ -35,8 +35,9 @@ type Node struct {
 	raft          atomic.Pointer[raft.Raft]
 	fail          func(error) // stops the node permanently, and tells its owner why
 
-	leader  atomic.Pointer[leadership] // state of the current term; nil unless this node is the active leader
-	results chan batchResult           // results of proposed batches, in log order
+	// leader is the state of the current term. It is nil unless this node is the active leader.
+	leader  atomic.Pointer[leadership]
+	results chan batchResult // results of proposed batches, in log order
 	// proposeLock is held during a proposal or leadership transfer. It is a channel of capacity 1.
 	proposeLock chan struct{}
 	// failedTransfers holds, for each peer whose last leadership transfer failed, the last log
@@ -65,7 +66,13 @@ func Open(ctx context.Context, journalOpts journal.Options, opt Options) (*Node,
 	if err := opt.Validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{opt: opt.withDefaults(), results: make(chan batchResult, 16), proposeLock: make(chan struct{}, 1), raftDone: make(chan struct{})}
+
+	n := &Node{
+		opt:         opt.withDefaults(),
+		results:     make(chan batchResult, 16),
+		proposeLock: make(chan struct{}, 1),
+		raftDone:    make(chan struct{}),
+	}
 	n.failedTransfers = map[raft.ServerID]uint64{}
 	n.ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	n.roles.init(n)
@@ -74,6 +81,7 @@ func Open(ctx context.Context, journalOpts journal.Options, opt Options) (*Node,
 	n.conflicts.peers = map[string]historyConflict{}
 	n.rejoin = make(chan struct{}, 1)
 	n.SetDeferElections(opt.Observer)
+
 	onFatal := journalOpts.OnFatal
 	n.fail = func(err error) {
 		n.rep.RejectProposals(err)
@@ -83,6 +91,7 @@ func Open(ctx context.Context, journalOpts journal.Options, opt Options) (*Node,
 		}
 	}
 	journalOpts.OnFatal = n.fail
+
 	var err error
 	if n.rep, err = n.openReplicatedLog(ctx, journalOpts); err != nil {
 		n.cancel()
@@ -104,6 +113,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	n.log.rep, n.log.imageRequests = n.rep, make(chan struct{}, 1)
 	n.log.onAppend, n.log.logger = n.refetchCommitIndexIfEntryArrived, n.opt.Logger
 	n.stable.rep, n.stable.exit = n.rep, n.log.exitRaftGoroutine
+
 	if err := n.initServerID(ctx); err != nil {
 		return err
 	}
@@ -113,25 +123,30 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if n.conflicts.prober, err = newPeerDialer(&n.opt, historyID{}); err != nil {
 		return err
 	}
+
 	// Query the peers with a short timeout, so that one that is down does not delay the start.
 	peers := n.conflicts.prober.broadcastRequest(ctx, n.opt.ElectionTimeout/4, controlRequest{What: reqStatus})
 	if err := cmp.Or(n.checkGroupNotReplaced(peers), n.checkAcceptedByPeers(peers)); err != nil {
 		return err
 	}
+
 	n.streams, err = listenForPeers(ctx, &n.opt, n.id, n.historyID, n.serveNonRaftConnection)
 	if err != nil {
 		return err
 	}
 	n.transport = newTransport(n.streams, &n.stable, &n.log)
 	n.transport.shouldDelayElection = n.shouldDelayElection
+
 	notify := make(chan bool)
-	r, err := raft.NewRaft(n.raftConfig(notify), raftStateMachine{n}, &n.log, &n.stable, snapshotStore{&n.log}, n.transport)
+	r, err := raft.NewRaft(n.raftConfig(notify), raftStateMachine{n}, &n.log, &n.stable,
+		snapshotStore{&n.log}, n.transport)
 	if err != nil {
 		_ = n.transport.Close()
 		return fmt.Errorf("ha: %w", err)
 	}
 	n.log.raft.Store(r)
 	n.raft.Store(r)
+
 	n.updateHistoryConflicts(peers)
 	n.workers.Go(n.watchForDivergedPeers)
 	n.workers.Go(func() { n.watchRole(r, notify) })
@@ -147,20 +162,20 @@ func (n *Node) start(ctx context.Context) (err error) {
 }
 
 func (n *Node) raftConfig(notify chan<- bool) *raft.Config {
-	c := raft.DefaultConfig()
-	c.Logger = newRaftLogger(n.opt.Logger)
-	c.LocalID = n.id
-	c.NotifyCh = notify
-	c.HeartbeatTimeout = n.opt.ElectionTimeout
-	c.ElectionTimeout = n.opt.ElectionTimeout
-	c.LeaderLeaseTimeout = n.opt.ElectionTimeout
-	c.CommitTimeout = n.opt.CommitTimeout
-	c.MaxAppendEntries = 16 // keeps messages small, as one entry can be megabytes
-	c.SnapshotInterval, c.SnapshotThreshold = math.MaxInt64/4, math.MaxUint64
-	c.NoSnapshotRestoreOnStart = true
-	c.ShutdownOnRemove = false
-	c.NoLegacyTelemetry = true
-	return c
+	config := raft.DefaultConfig()
+	config.Logger = newRaftLogger(n.opt.Logger)
+	config.LocalID = n.id
+	config.NotifyCh = notify
+	config.HeartbeatTimeout = n.opt.ElectionTimeout
+	config.ElectionTimeout = n.opt.ElectionTimeout
+	config.LeaderLeaseTimeout = n.opt.ElectionTimeout
+	config.CommitTimeout = n.opt.CommitTimeout
+	config.MaxAppendEntries = 16 // keeps messages small, as one entry can be megabytes
+	config.SnapshotInterval, config.SnapshotThreshold = math.MaxInt64/4, math.MaxUint64
+	config.NoSnapshotRestoreOnStart = true
+	config.ShutdownOnRemove = false
+	config.NoLegacyTelemetry = true
+	return config
 }
 
 // initServerID determines this node's Raft identity. A node that has lost its hard state may have
@@ -173,33 +188,41 @@ func (n *Node) raftConfig(notify chan<- bool) *raft.Config {
 //	lost                of several peers   joins with a new ID
 //	any other                              keeps its ID
 func (n *Node) initServerID(ctx context.Context) error {
-	at := n.rep.AppliedPosition()
-	// The current term is never below the log's, or a deposed leader could overwrite its successor's
-	// entries.
+	applied := n.rep.AppliedPosition()
+	// The current term is never below the log's, or a deposed leader could overwrite its
+	// successor's entries.
 	_, logTerm := n.rep.LastEntry()
-	logTerm = max(logTerm, at.Term)
+	logTerm = max(logTerm, applied.Term)
+
 	text, ok := n.rep.HardState()
-	p, err := parseHardState(text)
+	state, err := parseHardState(text)
 	isLost := !ok || err != nil
+	isOnlyVoter := func() bool {
+		return applied.Voters == 1 &&
+			peerName(toSnapshotMeta(applied, 0).Configuration.Servers[0].ID) == n.opt.Name
+	}
+
 	switch {
-	case at.Index == 0 && (isLost || p.State == ""),
-		isLost && at.Voters == 1 && peerName(toSnapshotMeta(at, 0).Configuration.Servers[0].ID) == n.opt.Name:
+	case applied.Index == 0 && (isLost || state.State == ""), isLost && isOnlyVoter():
 		return n.foundGroup(ctx, newFounderState(n.opt.Name, newGroupID()), logTerm, false)
 	case isLost:
-		n.opt.Logger.Warn("this NameNode has lost its Raft hard state, and waits for the active NameNode. If the others "+
-			"are permanently lost, stop it and run: namenode recover --choice leave-group", "err", err)
-		p = hardState{ID: newServerID(n.opt.Name), State: stateJoining}
-	case peerName(raft.ServerID(p.ID)) != n.opt.Name:
-		return dfs.Errorf(dfs.IllegalState, "ha: the directories belong to NameNode %s, but this one is %s", peerName(raft.ServerID(p.ID)), n.opt.Name)
-	case p.State == stateFounding:
-		return n.foundGroup(ctx, p, logTerm, true)
+		n.opt.Logger.Warn("this NameNode has lost its Raft hard state, and waits for the active NameNode. "+
+			"If the others are permanently lost, stop it and run: namenode recover --choice leave-group",
+			"err", err)
+		state = hardState{ID: newServerID(n.opt.Name), State: stateJoining}
+	case peerName(raft.ServerID(state.ID)) != n.opt.Name:
+		return dfs.Errorf(dfs.IllegalState, "ha: the directories belong to NameNode %s, but this one is %s",
+			peerName(raft.ServerID(state.ID)), n.opt.Name)
+	case state.State == stateFounding:
+		return n.foundGroup(ctx, state, logTerm, true)
 	default:
-		n.stable.state = p
-		n.stable.cached.Store(new(p))
+		n.stable.state = state
+		n.stable.cached.Store(new(state))
 	}
-	p.Term = max(p.Term, logTerm)
-	n.id = raft.ServerID(p.ID)
-	return n.stable.updateHardState(func(b *hardState) { *b = p })
+
+	state.Term = max(state.Term, logTerm)
+	n.id = raft.ServerID(state.ID)
+	return n.stable.updateHardState(func(stored *hardState) { *stored = state })
 }
 
 // newServerID returns a random Raft server ID for the named peer.
@@ -229,9 +252,11 @@ func (n *Node) Close() error {
 	n.shutdown.close.Do(func() {
 		if n.leader.Load() != nil {
 			ctx, cancel := context.WithTimeout(n.ctx, n.opt.ElectionTimeout)
-			_ = n.TransferLeadership(ctx, "") // if the leadership transfer fails, the peers hold an election
+			// If the leadership transfer fails, the peers hold an election.
+			_ = n.TransferLeadership(ctx, "")
 			cancel()
 		}
+
 		n.rep.RejectProposals(errClosing)
 		n.disconnectFromPeers()
 		_ = n.shutdown.raft.Error()
@@ -303,14 +328,16 @@ func (n *Node) ConfirmTerm(ctx context.Context, term uint64) error {
 func (n *Node) Floors() journal.Floors { return n.rep.Floors() }
 
 // SetFloors raises the reserved block ID and generation stamp limits on all peers, through Raft.
-func (n *Node) SetFloors(ctx context.Context, f journal.Floors) error {
+func (n *Node) SetFloors(ctx context.Context, floors journal.Floors) error {
 	if n.leader.Load() == nil {
 		return n.notLeaderError()
 	}
+
 	if err := n.acquireProposeLock(ctx); err != nil {
 		return err
 	}
-	future := failFutureOnShutdown(n.raft.Load().Apply(encodeControlEntry(journal.KindFloors, journal.EncodeIDFloors(f)), 0), n.raftDone)
+	entry := encodeControlEntry(journal.KindFloors, journal.EncodeIDFloors(floors))
+	future := failFutureOnShutdown(n.raft.Load().Apply(entry, 0), n.raftDone)
 	<-n.proposeLock
 	if err := waitForRaftFuture(ctx, future); err != nil {
 		return n.translateApplyError(err)

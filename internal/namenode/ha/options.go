@@ -87,14 +87,18 @@ func (o *Options) Validate() error {
 	if o.Name == "" || strings.ContainsAny(o.Name, "~\n") {
 		errs = append(errs, fmt.Errorf("ha: Options.Name is %q", o.Name))
 	}
+
 	host, port, err := net.SplitHostPort(o.Addr)
 	if err != nil || port == "" || port == "0" {
 		errs = append(errs, fmt.Errorf("ha: Options.Addr is %q: it must have an address and a port", o.Addr))
 	} else if ip := net.ParseIP(host); ip == nil {
-		errs = append(errs, fmt.Errorf("ha: Options.Addr is %q: want an IP address, because a host name may resolve differently later", o.Addr))
+		errs = append(errs, fmt.Errorf("ha: Options.Addr is %q: want an IP address, "+
+			"because a host name may resolve differently later", o.Addr))
 	} else if !ip.IsLoopback() && !o.authenticatesPeers() {
-		errs = append(errs, fmt.Errorf("ha: Options.Addr is %s, which other hosts can reach: set Options.Secret", o.Addr))
+		errs = append(errs, fmt.Errorf(
+			"ha: Options.Addr is %s, which other hosts can reach: set Options.Secret", o.Addr))
 	}
+
 	if o.ElectionTimeout < 0 || o.ElectionTimeout != 0 && o.ElectionTimeout < 20*time.Millisecond {
 		errs = append(errs, fmt.Errorf("ha: invalid election timeout %s", o.ElectionTimeout))
 	}
@@ -107,6 +111,7 @@ func (o *Options) authenticatesPeers() bool { return len(o.Secret) > 0 || o.Auth
 func (o Options) withDefaults() Options {
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, DefaultElectionTimeout)
 	o.CommitTimeout = cmp.Or(o.CommitTimeout, 20*time.Millisecond)
+
 	if o.OnRole == nil {
 		o.OnRole = func(Role) {}
 	}
@@ -125,6 +130,7 @@ func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	if o.Net.Listen == nil {
 		o.Net.Listen = func(ctx context.Context, addr string) (net.Listener, error) {
 			return new(net.ListenConfig).Listen(ctx, "tcp", addr)

@@ -77,7 +77,7 @@ func listenForPeers(
 	ctx context.Context, opt *Options, id raft.ServerID,
 	history func() historyID, serve func(string, net.Conn),
 ) (*peerNetwork, error) {
-	s := &peerNetwork{
+	network := &peerNetwork{
 		opt:      opt,
 		id:       id,
 		history:  history,
@@ -86,26 +86,32 @@ func listenForPeers(
 		done:     make(chan struct{}),
 		conns:    map[net.Conn]struct{}{},
 	}
-	s.foreign = make(chan struct{}, 1)
-	s.connSlots = netlimit.NewSlots(netlimit.PortConnLimit(maxConns, netlimit.FDsAvailableForConns(), 5, 1))
+	network.foreign = make(chan struct{}, 1)
+	connLimit := netlimit.PortConnLimit(maxConns, netlimit.FDsAvailableForConns(), 5, 1)
+	network.connSlots = netlimit.NewSlots(connLimit)
+
 	var err error
-	if s.tls, err = newTLSConfig(opt); err != nil {
+	if network.tls, err = newTLSConfig(opt); err != nil {
 		return nil, err
 	}
-	at := cmp.Or(opt.Listen, opt.Addr)
-	if s.listener, err = opt.Net.Listen(ctx, at); err != nil {
-		return nil, fmt.Errorf("ha: listen for Raft peers at %s: %w", at, err)
+	addr := cmp.Or(opt.Listen, opt.Addr)
+	if network.listener, err = opt.Net.Listen(ctx, addr); err != nil {
+		return nil, fmt.Errorf("ha: listen for Raft peers at %s: %w", addr, err)
 	}
-	s.workers.Go(s.acceptLoop)
-	return s, nil
+	network.workers.Go(network.acceptLoop)
+	return network, nil
 }
 
 // newPeerDialer returns a peerNetwork that only dials, for requests before the node runs.
 func newPeerDialer(opt *Options, history historyID) (*peerNetwork, error) {
-	s := &peerNetwork{opt: opt, history: func() historyID { return history }, conns: map[net.Conn]struct{}{}}
+	network := &peerNetwork{
+		opt:     opt,
+		history: func() historyID { return history },
+		conns:   map[net.Conn]struct{}{},
+	}
 	var err error
-	s.tls, err = newTLSConfig(opt)
-	return s, err
+	network.tls, err = newTLSConfig(opt)
+	return network, err
 }
 
 // newTLSConfig returns the TLS configuration for peer connections, or nil for plaintext.
@@ -113,6 +119,7 @@ func newTLSConfig(opt *Options) (*tls.Config, error) {
 	if !opt.authenticatesPeers() {
 		return nil, nil
 	}
+
 	// The certificate only enables encryption. Peers authenticate with the shared secret instead.
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -123,9 +130,11 @@ func newTLSConfig(opt *Options) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ha: %w", err)
 	}
+
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, InsecureSkipVerify: true,
-		Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: key}},
+		MinVersion:         tls.VersionTLS13,
+		InsecureSkipVerify: true,
+		Certificates:       []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: key}},
 	}, nil
 }
 
@@ -140,6 +149,7 @@ func (n *peerNetwork) acceptLoop() {
 				continue
 			}
 		}
+
 		if slot := n.connSlots.Acquire(conn); slot != nil {
 			n.workers.Go(func() { n.handleConn(conn, slot) })
 		} else {
@@ -154,11 +164,12 @@ func (n *peerNetwork) handleConn(raw net.Conn, slot *netlimit.Slot) {
 	if !ok {
 		return
 	}
+
 	_ = conn.SetDeadline(time.Now().Add(4 * n.opt.ElectionTimeout))
 	secure, err := n.encryptAndAuthenticate(conn, false)
-	var g handshake
+	var hs handshake
 	if err == nil {
-		err = readJSONFrame(secure, &g)
+		err = readJSONFrame(secure, &hs)
 	}
 	if err != nil {
 		log := n.opt.Logger.Warn
@@ -170,19 +181,21 @@ func (n *peerNetwork) handleConn(raw net.Conn, slot *netlimit.Slot) {
 		return
 	}
 	slot.Admit(true, netlimit.Forever)
-	refused := n.history().describeMismatch(n.opt.Name, g.historyID)
-	if refused != "" {
+
+	refusal := n.history().describeMismatch(n.opt.Name, hs.historyID)
+	if refusal != "" {
 		signalWithoutBlocking(n.foreign)
-	} else if !n.isHandshakeForThisPeer(&g) {
-		refused = wrongPeerMessage
+	} else if !n.isHandshakeForThisPeer(&hs) {
+		refusal = wrongPeerMessage
 	}
-	if err := writeJSONFrame(secure, refused); err != nil || refused != "" {
+	if err := writeJSONFrame(secure, refusal); err != nil || refusal != "" {
 		_ = conn.Close()
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	if g.Stream != streamRaft {
-		n.serve(g.Stream, secure)
+
+	if hs.Stream != streamRaft {
+		n.serve(hs.Stream, secure)
 		_ = secure.Close()
 		return
 	}
@@ -197,8 +210,10 @@ func (n *peerNetwork) handleConn(raw net.Conn, slot *netlimit.Slot) {
 // before authenticating. This is routine: a NameNode that finds the leader closes its other dials.
 func isPeerDisconnect(err error) bool {
 	var netErr net.Error
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.As(err, &netErr) && netErr.Timeout()
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) ||
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
+		(errors.As(err, &netErr) && netErr.Timeout())
 }
 
 // encryptAndAuthenticate secures conn with TLS.
@@ -206,56 +221,62 @@ func (n *peerNetwork) encryptAndAuthenticate(conn net.Conn, isClient bool) (net.
 	if n.tls == nil {
 		return conn, nil
 	}
-	var t *tls.Conn
+
+	var secure *tls.Conn
 	if isClient {
-		t = tls.Client(conn, n.tls)
+		secure = tls.Client(conn, n.tls)
 	} else {
-		t = tls.Server(conn, n.tls)
+		secure = tls.Server(conn, n.tls)
 	}
-	if err := t.Handshake(); err != nil {
+	if err := secure.Handshake(); err != nil {
 		return nil, fmt.Errorf("ha: no encrypted connection: %w", err)
 	}
-	return t, n.authenticate(t, isClient)
+	return secure, n.authenticate(secure, isClient)
 }
 
-// authenticate verifies that both ends of t know the shared secret, without revealing it. Each end
-// sends an HMAC of its role (client or server) and the TLS channel binding, which prevents relay
-// and reflection attacks.
-func (n *peerNetwork) authenticate(t *tls.Conn, isClient bool) error {
-	state := t.ConnectionState()
+// authenticate verifies that both ends of conn know the shared secret, without revealing it. Each
+// end sends an HMAC of its role (client or server) and the TLS channel binding, which prevents
+// relay and reflection attacks.
+func (n *peerNetwork) authenticate(conn *tls.Conn, isClient bool) error {
+	state := conn.ConnectionState()
 	binding, err := state.ExportKeyingMaterial("EXPORTER-redoubt-members", nil, 32)
 	if err != nil {
 		return fmt.Errorf("ha: %w", err)
 	}
+
 	if n.opt.Authenticate != nil {
-		if err = n.opt.Authenticate(t, binding, isClient); dfs.Is(err, dfs.Authentication) {
+		if err = n.opt.Authenticate(conn, binding, isClient); dfs.Is(err, dfs.Authentication) {
 			err = &foreignPeerError{err.Error()}
 		}
 		return err
 	}
-	sign := func(who string) []byte {
+
+	sign := func(role string) []byte {
 		mac := hmac.New(sha256.New, n.opt.Secret)
-		mac.Write([]byte(who))
+		mac.Write([]byte(role))
 		mac.Write(binding)
 		return mac.Sum(nil)
 	}
+
+	// The client sends first, and the server responds.
 	if isClient {
-		if _, err := t.Write(sign("client")); err != nil {
+		if _, err := conn.Write(sign("client")); err != nil {
 			return fmt.Errorf("ha: %w", err)
 		}
 	}
-	got := make([]byte, sha256.Size)
-	if _, err := io.ReadFull(t, got); err != nil {
+	peerMAC := make([]byte, sha256.Size)
+	if _, err := io.ReadFull(conn, peerMAC); err != nil {
 		return fmt.Errorf("ha: the connection ended before the peer authenticated with the shared secret: %w", err)
 	}
-	peer := "server"
+	peerRole := "server"
 	if !isClient {
-		peer = "client"
-		if _, err := t.Write(sign("server")); err != nil {
+		peerRole = "client"
+		if _, err := conn.Write(sign("server")); err != nil {
 			return fmt.Errorf("ha: %w", err)
 		}
 	}
-	if !hmac.Equal(got, sign(peer)) {
+
+	if !hmac.Equal(peerMAC, sign(peerRole)) {
 		return &foreignPeerError{"the peer has a different shared secret"}
 	}
 	return nil
@@ -282,29 +303,32 @@ func (n *peerNetwork) connect(ctx context.Context, hs handshake, addr string) (n
 	if err != nil {
 		return nil, err
 	}
+
 	conn, ok := n.trackConn(raw, nil)
 	if !ok {
 		return nil, net.ErrClosed
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+
 	_ = conn.SetDeadline(time.Now().Add(4 * n.opt.ElectionTimeout))
 	secure, err := n.encryptAndAuthenticate(conn, true)
-	refused := ""
+	refusal := ""
 	if err == nil {
 		err = writeJSONFrame(secure, hs)
 	}
 	if err == nil {
-		err = readJSONFrame(secure, &refused)
+		err = readJSONFrame(secure, &refusal)
 	}
-	if err == nil && refused == wrongPeerMessage {
+	if err == nil && refusal == wrongPeerMessage {
 		err = errWrongPeer
-	} else if err == nil && refused != "" {
-		err = &foreignPeerError{refused}
+	} else if err == nil && refusal != "" {
+		err = &foreignPeerError{refusal}
 	}
 	if err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("ha: connect to the NameNode at %s: %w", addr, err)
 	}
+
 	_ = conn.SetDeadline(time.Time{})
 	return secure, nil
 }
@@ -344,6 +368,7 @@ func (n *peerNetwork) closeListenerAndConns() {
 	if conns == nil {
 		return
 	}
+
 	close(n.done)
 	_ = n.listener.Close()
 	for conn := range conns {
@@ -369,7 +394,8 @@ func (s raftStreamLayer) Accept() (net.Conn, error) {
 	}
 }
 
-func (s raftStreamLayer) Close() error { return nil } // no-op: the Node closes the shared listener itself
+// Close does nothing, because the Node closes the shared listener itself.
+func (s raftStreamLayer) Close() error { return nil }
 
 // Addr returns the address that is advertised to the peers.
 func (s raftStreamLayer) Addr() net.Addr { return tcpAddr(s.opt.Addr) }
@@ -399,11 +425,12 @@ func readJSONFrame(r io.Reader, v any) error {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return err
 	}
-	n := binary.BigEndian.Uint32(head[:])
-	if n > maxFrameSize {
-		return fmt.Errorf("ha: the peer is not a NameNode of an HA cluster: it sent a message of %d bytes", n)
+	size := binary.BigEndian.Uint32(head[:])
+	if size > maxFrameSize {
+		return fmt.Errorf("ha: the peer is not a NameNode of an HA cluster: it sent a message of %d bytes", size)
 	}
-	b := make([]byte, n)
+
+	b := make([]byte, size)
 	if _, err := io.ReadFull(r, b); err != nil {
 		return err
 	}

@@ -67,10 +67,11 @@ func (n *Node) newLeadership(term uint64) *leadership {
 func (l *leadership) updateTermProbers() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := l.n.raft.Load().GetConfiguration().Configuration()
+
+	config := l.n.raft.Load().GetConfiguration().Configuration()
 	l.voters = l.voters[:0]
 	current := map[raft.ServerID]bool{}
-	for _, s := range c.Servers {
+	for _, s := range config.Servers {
 		if s.Suffrage != raft.Voter || s.ID == l.n.id {
 			continue
 		}
@@ -81,19 +82,22 @@ func (l *leadership) updateTermProbers() {
 				old.stop()
 			}
 			ctx, stop := context.WithCancel(l.ctx)
-			a := &termProber{addr: s.Address, wake: make(chan struct{}, 1), stop: stop}
-			l.probers[s.ID] = a
-			l.n.workers.Go(func() { l.runTermProber(ctx, s, a) })
+			prober := &termProber{addr: s.Address, wake: make(chan struct{}, 1), stop: stop}
+			l.probers[s.ID] = prober
+			l.n.workers.Go(func() { l.runTermProber(ctx, s, prober) })
 		}
 	}
-	for id, a := range l.probers {
+
+	for id, prober := range l.probers {
 		if !current[id] {
-			a.stop()
+			prober.stop()
 			delete(l.probers, id)
 		}
 	}
+
 	l.updateConfirmedReadSeqLocked()
-	close(l.changed) // wake the waiting reads, so that they ask the new voters for their terms too
+	// Wake the waiting reads, so that they ask the new voters for their terms too.
+	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
@@ -103,10 +107,11 @@ func (l *leadership) confirmLeadership(ctx context.Context) error {
 	l.lastRead++
 	seq := l.lastRead
 	l.updateConfirmedReadSeqLocked()
+
 	for l.confirmed < seq {
-		for _, a := range l.probers {
+		for _, prober := range l.probers {
 			select {
-			case a.wake <- struct{}{}:
+			case prober.wake <- struct{}{}:
 			default:
 			}
 		}
@@ -128,7 +133,8 @@ func (l *leadership) confirmLeadership(ctx context.Context) error {
 // updateConfirmedReadSeqLocked finds the newest read for which a majority has confirmed the term.
 func (l *leadership) updateConfirmedReadSeqLocked() {
 	confirmed := l.lastRead
-	if need := (len(l.voters) + 1) / 2; need > 0 { // confirmations needed from other voters for a majority
+	// need is the number of other voters that make a majority with this leader.
+	if need := (len(l.voters) + 1) / 2; need > 0 {
 		acked := make([]uint64, len(l.voters))
 		for i, id := range l.voters {
 			acked[i] = l.acked[id]
@@ -136,6 +142,7 @@ func (l *leadership) updateConfirmedReadSeqLocked() {
 		slices.Sort(acked)
 		confirmed = acked[len(acked)-need]
 	}
+
 	if confirmed > l.confirmed {
 		l.confirmed = confirmed
 		close(l.changed)
@@ -152,6 +159,7 @@ func (l *leadership) runTermProber(ctx context.Context, s raft.Server, prober *t
 		case <-ctx.Done():
 			return
 		}
+
 		conn, err := l.n.streams.dialPeer(ctx, streamConfirm, s.ID, string(s.Address))
 		if err == nil {
 			stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
@@ -159,8 +167,10 @@ func (l *leadership) runTermProber(ctx context.Context, s raft.Server, prober *t
 			stop()
 			_ = conn.Close()
 		}
+
 		if err != nil && ctx.Err() == nil {
-			select { // reads are still waiting for this peer's term, so probe again
+			// Reads are still waiting for this peer's term, so probe again.
+			select {
 			case <-time.After(l.n.opt.ElectionTimeout / 10):
 			case <-ctx.Done():
 			}
@@ -175,27 +185,32 @@ func (l *leadership) runTermProber(ctx context.Context, s raft.Server, prober *t
 // queryPeerTermLoop asks the peer on conn for its Raft term whenever a read is waiting. Each
 // request carries the newest read's sequence number. A higher term in the response ends this
 // leadership.
-func (l *leadership) queryPeerTermLoop(ctx context.Context, id raft.ServerID, prober *termProber, conn net.Conn) error {
-	var b [16]byte
+func (l *leadership) queryPeerTermLoop(
+	ctx context.Context, id raft.ServerID, prober *termProber, conn net.Conn,
+) error {
+	var buf [16]byte
 	for {
 		l.mu.Lock()
-		number := l.lastRead
+		seq := l.lastRead
 		l.mu.Unlock()
-		binary.BigEndian.PutUint64(b[:8], number)
-		if _, err := conn.Write(b[:8]); err != nil {
+		binary.BigEndian.PutUint64(buf[:8], seq)
+		if _, err := conn.Write(buf[:8]); err != nil {
 			return err
 		}
-		if _, err := io.ReadFull(conn, b[:]); err != nil {
+		if _, err := io.ReadFull(conn, buf[:]); err != nil {
 			return err
 		}
-		if term := binary.BigEndian.Uint64(b[8:]); term > l.term {
+
+		if term := binary.BigEndian.Uint64(buf[8:]); term > l.term {
 			l.cancel() // a newer term deposes this leader; raft will notice too
 			return nil
 		}
+
 		l.mu.Lock()
-		l.acked[id] = number
+		l.acked[id] = seq
 		l.updateConfirmedReadSeqLocked()
 		l.mu.Unlock()
+
 		select {
 		case <-prober.wake:
 		case <-ctx.Done():
@@ -207,17 +222,17 @@ func (l *leadership) queryPeerTermLoop(ctx context.Context, id raft.ServerID, pr
 // respondWithCurrentTerm responds to each of the leader's requests on conn with this node's Raft
 // term.
 func (n *Node) respondWithCurrentTerm(conn net.Conn) {
-	var b [16]byte
+	var buf [16]byte
 	for {
-		if _, err := io.ReadFull(conn, b[:8]); err != nil {
+		if _, err := io.ReadFull(conn, buf[:8]); err != nil {
 			return
 		}
 		r := n.raft.Load()
 		if r == nil {
 			return
 		}
-		binary.BigEndian.PutUint64(b[8:], r.CurrentTerm())
-		if _, err := conn.Write(b[:]); err != nil {
+		binary.BigEndian.PutUint64(buf[8:], r.CurrentTerm())
+		if _, err := conn.Write(buf[:]); err != nil {
 			return
 		}
 	}

@@ -44,37 +44,42 @@ const (
 )
 
 // chooseRollbackStep returns the next step of the named peer, given the other peers' responses.
-func chooseRollbackStep(name string, own rollbackBallot, peers []peerResponse) (step rollbackStep, detail string) {
+func chooseRollbackStep(
+	name string, own rollbackBallot, peers []peerResponse,
+) (step rollbackStep, detail string) {
 	ballots := map[string]rollbackBallot{name: own}
 	var rolledBack, newLeader, oldLeader string
-	for _, p := range peers {
-		switch ended := p.Upgrade.Ended; {
-		case p.Rollback.Upgrade == own.Upgrade:
-			ballots[p.name] = p.Rollback
-		case ended.RolledBack >= own.Upgrade && p.Role.IsLeader:
-			newLeader = p.name
+	for _, peer := range peers {
+		ended := peer.Upgrade.Ended
+		switch {
+		case peer.Rollback.Upgrade == own.Upgrade:
+			ballots[peer.name] = peer.Rollback
+		case ended.RolledBack >= own.Upgrade && peer.Role.IsLeader:
+			newLeader = peer.name
 		case ended.RolledBack >= own.Upgrade:
-			rolledBack = p.name
+			rolledBack = peer.name
 		case ended.Finalized >= own.Upgrade:
-			return stepRefuse, "NameNode " + p.name + " has finalized it"
-		case p.Role.IsLeader:
-			oldLeader = p.name
+			return stepRefuse, "NameNode " + peer.name + " has finalized it"
+		case peer.Role.IsLeader:
+			oldLeader = peer.name
 		}
 	}
+
 	// To avoid a split vote, prefer a NameNode that already has a vote.
 	var voted, able []string
 	votes := 0
-	for peer, b := range ballots {
-		if b.Founder != "" {
-			voted = append(voted, b.Founder)
+	for peer, ballot := range ballots {
+		if ballot.Founder != "" {
+			voted = append(voted, ballot.Founder)
 		}
-		if b.CanFound {
+		if ballot.CanFound {
 			able = append(able, peer)
 		}
-		if b.Founder == name {
+		if ballot.Founder == name {
 			votes++
 		}
 	}
+
 	quorum := (len(peers)+1)/2 + 1
 	switch {
 	case newLeader != "":
@@ -88,7 +93,8 @@ func chooseRollbackStep(name string, own rollbackBallot, peers []peerResponse) (
 	case oldLeader != "":
 		return stepRefuse, "NameNode " + oldLeader + " is active"
 	case len(ballots) < quorum:
-		return stepWait, fmt.Sprintf("%d of the %d peers must be started with the option", quorum, len(peers)+1)
+		return stepWait, fmt.Sprintf("%d of the %d peers must be started with the option",
+			quorum, len(peers)+1)
 	case len(voted) > 0:
 		return stepVote, slices.Min(voted)
 	case len(able) > 0:
@@ -104,26 +110,37 @@ var ErrRollbackRefused = errors.New("the upgrade is NOT rolled back")
 // record. canFound says whether this NameNode is able to. If it is elected, the caller must roll it
 // back with the hard state from NewRollbackFounderState. Otherwise, its directories have been
 // prepared for joining the new group.
-func ElectRollbackFounder(ctx context.Context, dirs journal.RollbackImages, opt Options, canFound bool) (isElected bool, err error) {
+func ElectRollbackFounder(
+	ctx context.Context, dirs journal.RollbackImages, opt Options, canFound bool,
+) (isElected bool, err error) {
 	opt = opt.withDefaults()
 	status := dirs.Inspect()
-	own := rollbackBallot{Upgrade: status.Upgrade, CanFound: canFound && opt.Name != opt.Journal, RollbackVote: status.Vote}
+	own := rollbackBallot{
+		Upgrade:      status.Upgrade,
+		CanFound:     canFound && opt.Name != opt.Journal,
+		RollbackVote: status.Vote,
+	}
 	if own.Founder == "" {
 		own.Group = peekGroupID(dirs)
-	} else if err := dirs.Vote(own.Upgrade, own.RollbackVote); err != nil { // a crash may have left it unsynced
-		return false, err
+	} else {
+		// Write the vote again, because a crash may have left it unsynced.
+		if err := dirs.Vote(own.Upgrade, own.RollbackVote); err != nil {
+			return false, err
+		}
 	}
+
 	var published atomic.Pointer[rollbackBallot]
 	published.Store(new(own))
 	// Peers of another cluster do not count, unless VERSION is unreadable.
 	cluster, _ := journal.ReadClusterInfo(dirs.FS, dirs.Dirs)
-	s, err := listenForStatusRequests(ctx, &opt, newHistoryID(cluster, ""), func(*controlRequest) controlResponse {
-		return controlResponse{Rollback: *published.Load()}
-	})
+	respond := func(*controlRequest) controlResponse { return controlResponse{Rollback: *published.Load()} }
+	network, err := listenForStatusRequests(ctx, &opt, newHistoryID(cluster, ""), respond)
 	if err != nil {
 		return false, err
 	}
-	defer s.close()
+	defer network.close()
+
+	// vote casts this peer's only vote, and publishes it once it is durable.
 	vote := func(founder string, peers []peerResponse) error {
 		if own.Founder != "" {
 			return nil
@@ -138,10 +155,12 @@ func ElectRollbackFounder(ctx context.Context, dirs journal.RollbackImages, opt 
 		}
 		return err
 	}
+
 	defer opt.OnWait("")
 	for logged := ""; ctx.Err() == nil; {
-		peers := s.broadcastRequest(ctx, opt.ElectionTimeout, controlRequest{What: reqStatus})
-		switch step, detail := chooseRollbackStep(opt.Name, own, peers); step {
+		peers := network.broadcastRequest(ctx, opt.ElectionTimeout, controlRequest{What: reqStatus})
+		step, detail := chooseRollbackStep(opt.Name, own, peers)
+		switch step {
 		case stepRefuse:
 			return false, fmt.Errorf("%w, because %s", ErrRollbackRefused, detail)
 		case stepFound:
@@ -161,8 +180,8 @@ func ElectRollbackFounder(ctx context.Context, dirs journal.RollbackImages, opt 
 		case stepWait:
 			if detail != logged {
 				logged = detail
-				opt.Logger.Warn("waiting to roll the upgrade back. If the other NameNodes are permanently lost, stop this "+
-					"one and run: namenode recover --choice rollback-alone", "reason", detail)
+				opt.Logger.Warn("waiting to roll the upgrade back. If the other NameNodes are permanently lost, "+
+					"stop this one and run: namenode recover --choice rollback-alone", "reason", detail)
 				opt.OnWait(detail)
 			}
 			_ = backoff.Sleep(ctx, opt.ElectionTimeout/8)
@@ -182,8 +201,8 @@ func IsRollbackRequested(ctx context.Context, opt Options, upgrade dfs.TxID) (bo
 	return slices.ContainsFunc(peers, func(p peerResponse) bool { return p.Rollback.Upgrade == upgrade }), nil
 }
 
-// HasJoinedAfterRollback reports whether ElectRollbackFounder has prepared the directories for a new
-// group. They keep their rollback files until they have received that group's state.
+// HasJoinedAfterRollback reports whether ElectRollbackFounder has prepared the directories for a
+// new group. They keep their rollback files until they have received that group's state.
 func HasJoinedAfterRollback(dirs journal.RollbackImages, upgrade dfs.TxID) bool {
 	isIncomplete, err := journal.NeedsFormat(dirs.FS, dirs.Dirs, dirs.EditsDirs)
 	_, undone := parseSuccessorID(peekGroupID(dirs))
@@ -232,7 +251,8 @@ func isReplacedBy(group string, ended EndedUpgrades, successor string) bool {
 // is then no rival of that group.
 func (r *controlResponse) willJoin(group string) bool {
 	_, upgrade := parseSuccessorID(group)
-	return upgrade != 0 && r.Rollback.Upgrade == upgrade || isReplacedBy(r.Group, r.Upgrade.Ended, group)
+	awaitsRollback := upgrade != 0 && r.Rollback.Upgrade == upgrade
+	return awaitsRollback || isReplacedBy(r.Group, r.Upgrade.Ended, group)
 }
 
 // ErrGroupReplaced stops a peer that has taken no part in a rollback, such as a JournalNode. Its

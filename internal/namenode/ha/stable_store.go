@@ -53,55 +53,58 @@ func (s *hardState) String() string {
 		s.ID, s.Term, s.VotedTerm, s.VotedFor, s.State, s.Group)
 }
 
-func parseHardState(text string) (p hardState, err error) {
+func parseHardState(text string) (state hardState, err error) {
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
-		var nerr error
+		var parseErr error
 		switch key {
 		case "id":
-			p.ID = value
+			state.ID = value
 		case "term":
-			p.Term, nerr = strconv.ParseUint(value, 10, 64)
+			state.Term, parseErr = strconv.ParseUint(value, 10, 64)
 		case "votedTerm":
-			p.VotedTerm, nerr = strconv.ParseUint(value, 10, 64)
+			state.VotedTerm, parseErr = strconv.ParseUint(value, 10, 64)
 		case "votedFor":
-			p.VotedFor = value
+			state.VotedFor = value
 		case "state":
-			p.State = value
+			state.State = value
 		case "group":
-			p.Group = value
+			state.Group = value
 		}
-		if nerr != nil {
-			return p, dfs.Errorf(dfs.Corrupt, "ha: the Raft hard state has the unexpected content %q", line)
+		if parseErr != nil {
+			return state, dfs.Errorf(dfs.Corrupt, "ha: the Raft hard state has the unexpected content %q", line)
 		}
 	}
-	if p.ID == "" {
-		return p, dfs.Errorf(dfs.Corrupt, "ha: the Raft hard state has no peer id")
+
+	if state.ID == "" {
+		return state, dfs.Errorf(dfs.Corrupt, "ha: the Raft hard state has no peer id")
 	}
-	return p, nil
+	return state, nil
 }
 
 // updateHardState applies modify to the hard state and persists the result.
 func (s *stableStore) updateHardState(modify func(*hardState)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := s.state
-	modify(&p)
-	if p == s.state {
+
+	updated := s.state
+	modify(&updated)
+	if updated == s.state {
 		return nil
 	}
-	if err := s.rep.SaveHardState(p.String()); err != nil {
+
+	if err := s.rep.SaveHardState(updated.String()); err != nil {
 		return err
 	}
-	s.state = p
-	s.cached.Store(&p)
+	s.state = updated
+	s.cached.Store(&updated)
 	return nil
 }
 
 // groupID returns the ID of the Raft group, or "" if it is unknown.
 func (s *stableStore) groupID() string {
-	if p := s.cached.Load(); p != nil {
-		return p.Group
+	if state := s.cached.Load(); state != nil {
+		return state.Group
 	}
 	return ""
 }
@@ -125,6 +128,7 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 		s.pendingVoteTerm = value
 		return nil
 	}
+
 	err := s.updateHardState(func(p *hardState) { p.Term = value })
 	if err != nil {
 		s.exit(err)
@@ -155,9 +159,9 @@ func (s *stableStore) Get([]byte) ([]byte, error) {
 
 // GetUint64 returns the term of the last vote for keyVotedTerm, and otherwise the current term.
 func (s *stableStore) GetUint64(key []byte) (uint64, error) {
-	p := s.currentHardState()
+	state := s.currentHardState()
 	if string(key) == keyVotedTerm {
-		return p.VotedTerm, nil
+		return state.VotedTerm, nil
 	}
-	return p.Term, nil
+	return state.Term, nil
 }

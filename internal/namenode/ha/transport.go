@@ -29,14 +29,17 @@ const maxRPCsInFlight = 1
 
 const maxIdleConnsPerPeer = 3 // idle connections kept per peer
 
-func newTransport(s *peerNetwork, stable *stableStore, log *logStore) *transport {
+func newTransport(network *peerNetwork, stable *stableStore, log *logStore) *transport {
 	return &transport{
 		stable:      stable,
 		log:         log,
-		diskTimeout: 4 * s.opt.ElectionTimeout,
+		diskTimeout: 4 * network.opt.ElectionTimeout,
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: raftStreamLayer{s}, Logger: newRaftLogger(s.opt.Logger), MaxPool: maxIdleConnsPerPeer, MaxRPCsInFlight: maxRPCsInFlight,
-			Timeout: max(4*s.opt.ElectionTimeout, 2*time.Second),
+			Stream:          raftStreamLayer{network},
+			Logger:          newRaftLogger(network.opt.Logger),
+			MaxPool:         maxIdleConnsPerPeer,
+			MaxRPCsInFlight: maxRPCsInFlight,
+			Timeout:         max(4*network.opt.ElectionTimeout, 2*time.Second),
 		}),
 	}
 }
@@ -98,11 +101,15 @@ func (*transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntries implements raft.Transport. It fails while the local disk is hung, so that the peers
 // elect another leader. Otherwise heartbeats, which need no disk, would keep this node the leader.
-func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *transport) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	if t.log.isDiskStalled(t.diskTimeout) {
 		return errors.New("ha: this peer's disk is unresponsive")
 	}
-	last, _ := t.log.rep.LastEntry() // never announce a commit index beyond this leader's synced log
+
+	// Never announce a commit index beyond this leader's synced log.
+	last, _ := t.log.rep.LastEntry()
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, last)
 	return t.NetworkTransport.AppendEntries(id, encodePeerAddress(id, to), req, resp)
 }
@@ -124,23 +131,34 @@ func (t *transport) InstallSnapshot(
 }
 
 // RequestPreVote implements raft.WithPreVote. It fails while this node must not vote or campaign.
-func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (t *transport) RequestPreVote(
+	id raft.ServerID, to raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	if state := t.stable.currentHardState().State; state != "" {
 		return fmt.Errorf("ha: this peer is %s and does not request votes", state)
 	}
 	if t.shouldDelayElection() {
 		return errYields
 	}
-	return retryOnDeadConn(func() error { return t.NetworkTransport.RequestPreVote(id, encodePeerAddress(id, to), req, resp) })
+
+	return retryOnDeadConn(func() error {
+		return t.NetworkTransport.RequestPreVote(id, encodePeerAddress(id, to), req, resp)
+	})
 }
 
 // RequestVote sends a vote request, retrying on dead pooled connections.
-func (t *transport) RequestVote(id raft.ServerID, to raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return retryOnDeadConn(func() error { return t.NetworkTransport.RequestVote(id, encodePeerAddress(id, to), req, resp) })
+func (t *transport) RequestVote(
+	id raft.ServerID, to raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
+	return retryOnDeadConn(func() error {
+		return t.NetworkTransport.RequestVote(id, encodePeerAddress(id, to), req, resp)
+	})
 }
 
 // TimeoutNow tells a peer to start an election immediately.
-func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (t *transport) TimeoutNow(
+	id raft.ServerID, to raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
+) error {
 	return t.NetworkTransport.TimeoutNow(id, encodePeerAddress(id, to), req, resp)
 }
 
@@ -149,7 +167,9 @@ func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, req *raf
 // failover from 0.1 s to between 1 and 3 s.
 func retryOnDeadConn(call func() error) (err error) {
 	for range maxIdleConnsPerPeer + 1 {
-		if err = call(); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+		err = call()
+		isDead := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+		if !isDead {
 			break
 		}
 	}
