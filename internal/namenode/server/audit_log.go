@@ -41,11 +41,12 @@ func OpenAuditLog(name string, stderr io.Writer) (io.WriteCloser, error) {
 	case "-":
 		return nopCloser{stderr}, nil
 	}
-	a := &rotatingAuditFile{name: name, limit: maxAuditLogBytes}
-	if _, err := a.Write(nil); err != nil {
+
+	log := &rotatingAuditFile{name: name, limit: maxAuditLogBytes}
+	if _, err := log.Write(nil); err != nil {
 		return nil, err
 	}
-	return a, nil
+	return log, nil
 }
 
 type nopCloser struct{ io.Writer }
@@ -67,31 +68,33 @@ type rotatingAuditFile struct {
 }
 
 // open opens the file for appending. It returns the size of a regular file, and -1 otherwise.
-func (a *rotatingAuditFile) open() (f *os.File, size int64, err error) {
+func (a *rotatingAuditFile) open() (file *os.File, size int64, err error) {
 	if a.wasOpened {
 		// Do not create a name directory on the mount point of its missing disk.
 		if _, err := os.Stat(filepath.Dir(filepath.Dir(a.name))); err != nil {
 			return nil, 0, fmt.Errorf("audit log: %w", err)
 		}
 	}
-	if f, err = vfs.OpenLog(a.name, 0o640); err != nil {
+
+	if file, err = vfs.OpenLog(a.name, 0o640); err != nil {
 		return nil, 0, fmt.Errorf("audit log: %w", err)
 	}
-	info, err := f.Stat()
+	info, err := file.Stat()
 	if err != nil {
-		_ = f.Close() // nothing was written, so a close error is harmless
+		_ = file.Close() // nothing was written, so a close error is harmless
 		return nil, 0, fmt.Errorf("audit log: %w", err)
 	}
 	if !info.Mode().IsRegular() {
-		return f, -1, nil
+		return file, -1, nil
 	}
+
 	if !a.wasOpened {
-		if u, err := vfs.OS().Usage(a.name); err == nil {
-			a.limit = min(a.limit, u.Capacity/auditDiskFraction)
+		if usage, err := vfs.OS().Usage(a.name); err == nil {
+			a.limit = min(a.limit, usage.Capacity/auditDiskFraction)
 		}
 	}
 	a.wasOpened = true
-	return f, info.Size(), nil
+	return file, info.Size(), nil
 }
 
 // Write appends p, which must consist of whole lines.
@@ -99,37 +102,42 @@ func (a *rotatingAuditFile) Write(p []byte) (int, error) {
 	if a.pipe != nil {
 		return a.pipe.Write(p)
 	}
-	f, size, err := a.open()
+
+	file, size, err := a.open()
 	if err != nil {
 		return 0, err
 	}
 	if size < 0 {
-		a.pipe = f
-		return f.Write(p)
+		a.pipe = file
+		return file.Write(p)
 	}
-	if grown := size - min(size, a.postponed); a.limit > 0 && grown > 0 && grown+int64(len(p)) > a.limit {
-		_ = f.Close() // nothing was written; Windows cannot rename an open file
+
+	// After a failed rotation, only the growth since then counts towards the limit.
+	grown := size - min(size, a.postponed)
+	if a.limit > 0 && grown > 0 && grown+int64(len(p)) > a.limit {
+		_ = file.Close() // nothing was written; Windows cannot rename an open file
 		a.postponed = 0
 		if a.rotate() != nil {
 			a.postponed = size // logging continues in the same file, so that no lines are lost
 		}
-		if f, _, err = a.open(); err != nil {
+		if file, _, err = a.open(); err != nil {
 			return 0, err
 		}
 	}
-	n, err := f.Write(p)
-	return n, errors.Join(err, f.Close())
+
+	n, err := file.Write(p)
+	return n, errors.Join(err, file.Close())
 }
 
 // rotate renames the full file and its backups.
 func (a *rotatingAuditFile) rotate() error {
-	old := func(i int) string { return fmt.Sprintf("%s.%d", a.name, i) }
+	backupName := func(i int) string { return fmt.Sprintf("%s.%d", a.name, i) }
 	for i := maxAuditBackups - 1; i > 0; i-- {
-		if err := os.Rename(old(i), old(i+1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Rename(backupName(i), backupName(i+1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	return os.Rename(a.name, old(1))
+	return os.Rename(a.name, backupName(1))
 }
 
 func (a *rotatingAuditFile) Close() error {

@@ -19,7 +19,12 @@ var consoleCharts = []console.Chart{
 	{
 		Title: "RPC latency",
 		Unit:  "seconds",
-		Lines: []console.Line{{Label: "Mean", Metric: "redoubt_rpc_call_seconds_sum", Labels: clientProtocolLabel, Per: "redoubt_rpc_call_seconds_count"}},
+		Lines: []console.Line{{
+			Label:  "Mean",
+			Metric: "redoubt_rpc_call_seconds_sum",
+			Labels: clientProtocolLabel,
+			Per:    "redoubt_rpc_call_seconds_count",
+		}},
 	},
 	{
 		Title: "Edit log rate",
@@ -32,9 +37,19 @@ var consoleCharts = []console.Chart{
 	{
 		Title: "Edit log sync latency",
 		Unit:  "seconds",
-		Lines: []console.Line{{Label: "Mean", Metric: "redoubt_namenode_journal_sync_seconds_sum", Per: "redoubt_namenode_journal_sync_seconds_count"}},
+		Lines: []console.Line{{
+			Label:  "Mean",
+			Metric: "redoubt_namenode_journal_sync_seconds_sum",
+			Per:    "redoubt_namenode_journal_sync_seconds_count",
+		}},
 	},
-	{Title: "Capacity", Unit: "bytes", Lines: []console.Line{{Label: "DFS used", Metric: "redoubt_namenode_capacity_bytes", Labels: []string{"kind", "used"}}}},
+	{
+		Title: "Capacity",
+		Unit:  "bytes",
+		Lines: []console.Line{
+			{Label: "DFS used", Metric: "redoubt_namenode_capacity_bytes", Labels: []string{"kind", "used"}},
+		},
+	},
 	{
 		Title: "Files and blocks",
 		Lines: []console.Line{
@@ -45,10 +60,22 @@ var consoleCharts = []console.Chart{
 	{
 		Title: "Low-redundancy blocks",
 		Lines: []console.Line{
-			{Label: "Under-replicated", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "low_redundancy"}},
-			{Label: "Pending reconstruction", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "pending_repair"}},
+			{
+				Label:  "Under-replicated",
+				Metric: "redoubt_namenode_blocks",
+				Labels: []string{"state", "low_redundancy"},
+			},
+			{
+				Label:  "Pending reconstruction",
+				Metric: "redoubt_namenode_blocks",
+				Labels: []string{"state", "pending_repair"},
+			},
 			{Label: "Missing", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "missing"}},
-			{Label: "On down DataNodes", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "on_down_datanodes"}},
+			{
+				Label:  "On down DataNodes",
+				Metric: "redoubt_namenode_blocks",
+				Labels: []string{"state", "on_down_datanodes"},
+			},
 		},
 	},
 	{

@@ -36,34 +36,44 @@ type shownBlock struct {
 func (s *Server) fileProtectionData(r *http.Request) (any, error) {
 	caller := web.CallerFromRequest(r)
 	var shown fileProtection
-	err := s.nn.FsckTree(r.Context(), &caller, r.URL.Query().Get("path"), func(f *protocol.FileHealth) error {
-		if f.Type != dfs.TypeFile {
-			return dfs.Errorf(dfs.IllegalArgument, "%s is not a file", f.Path)
+	describe := func(file *protocol.FileHealth) error {
+		if file.Type != dfs.TypeFile {
+			return dfs.Errorf(dfs.IllegalArgument, "%s is not a file", file.Path)
 		}
-		p := fsck.MeasureProtection(f, s.nn.ClusterHealth().Racks)
-		shown.Summary, shown.Unreadable, shown.Degraded = p.String(), p.NodeFailures < 0, p.OnDegradedArrays > 0
-		for _, b := range f.Blocks[:min(len(f.Blocks), maxShownBlocks)] {
+
+		protection := fsck.MeasureProtection(file, s.nn.ClusterHealth().Racks)
+		shown.Summary = protection.String()
+		shown.Unreadable = protection.NodeFailures < 0
+		shown.Degraded = protection.OnDegradedArrays > 0
+
+		for _, block := range file.Blocks[:min(len(file.Blocks), maxShownBlocks)] {
 			row := shownBlock{
-				ID: int64(b.ID), GenStamp: uint64(b.GenStamp), Offset: b.Offset, Length: b.Length,
-				Missing: b.IsLost() || b.IsUnavailable(),
+				ID:       int64(block.ID),
+				GenStamp: uint64(block.GenStamp),
+				Offset:   block.Offset,
+				Length:   block.Length,
+				Missing:  block.IsLost() || block.IsUnavailable(),
 			}
-			row.Nodes, row.Racks = locateReadableReplicas(b.Replicas)
-			row.Corrupt = b.CountReplicas(protocol.ReplicaCorrupt)
-			if b.Group != nil {
-				row.ParityGroup = b.Group.Parity.ID.String()
-				row.ParityNodes, _ = locateReadableReplicas(b.Group.Replicas)
+			row.Nodes, row.Racks = locateReadableReplicas(block.Replicas)
+			row.Corrupt = block.CountReplicas(protocol.ReplicaCorrupt)
+			if block.Group != nil {
+				row.ParityGroup = block.Group.Parity.ID.String()
+				row.ParityNodes, _ = locateReadableReplicas(block.Group.Replicas)
 			}
 			shown.Blocks = append(shown.Blocks, row)
 		}
 		return nil
-	})
+	}
+
+	err := s.nn.FsckTree(r.Context(), &caller, r.URL.Query().Get("path"), describe)
 	return shown, err
 }
 
 func locateReadableReplicas(replicas []protocol.ReplicaHealth) (nodes, racks []string) {
 	for _, r := range replicas {
 		if r.Condition.IsReadable() && !r.NodeDown {
-			nodes, racks = append(nodes, r.Node.TransferAddr()), append(racks, r.Node.Location)
+			nodes = append(nodes, r.Node.TransferAddr())
+			racks = append(racks, r.Node.Location)
 		}
 	}
 	return nodes, racks

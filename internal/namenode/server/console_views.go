@@ -22,7 +22,7 @@ import (
 
 // consoleViews returns the functions that supply the data of the web console's pages, by name.
 func (s *Server) consoleViews(cfg *Config) map[string]console.View {
-	all := map[string]console.View{
+	views := map[string]console.View{
 		"overview":   s.overviewPageData,
 		"datanodes":  s.datanodesPageData,
 		"redundancy": s.redundancyPageData,
@@ -32,26 +32,24 @@ func (s *Server) consoleViews(cfg *Config) map[string]console.View {
 		"audit":      s.auditPageData,
 		"protection": s.fileProtectionData,
 	}
-	if _, member := s.nn.Role(); member {
-		all["namenodes"] = s.nameNodesView(cfg)
+	if _, haEnabled := s.nn.Role(); haEnabled {
+		views["namenodes"] = s.nameNodesView(cfg)
 	}
 	if cfg.Inside.Settings != nil {
-		all["settings"] = cfg.Inside.SettingsView
+		views["settings"] = cfg.Inside.SettingsView
 	}
-	for name, v := range all {
-		all[name] = func(r *http.Request) (any, error) {
+
+	for name, view := range views {
+		views[name] = func(r *http.Request) (any, error) {
 			// Fail fast during a namespace rollback, which would block the page until it ends.
-			if p := s.nn.RollbackTarget(); p != "" {
-				return nil, dfs.Errorf(
-					dfs.Unavailable,
-					"A rollback to the restore point %s is running. The NameNode serves no requests until it is complete.",
-					p,
-				)
+			if target := s.nn.RollbackTarget(); target != "" {
+				return nil, dfs.Errorf(dfs.Unavailable, "A rollback to the restore point %s is running. "+
+					"The NameNode serves no requests until it is complete.", target)
 			}
-			return v(r)
+			return view(r)
 		}
 	}
-	return all
+	return views
 }
 
 // consoleState holds the metric history and log tails that the console shows.
@@ -106,7 +104,7 @@ type overviewPage struct {
 
 func (s *Server) overviewPageData(*http.Request) (any, error) {
 	tx, digest := s.nn.NamespaceDigest()
-	o := &overviewPage{
+	page := &overviewPage{
 		NowMs:     time.Now().UnixMilli(),
 		StartedMs: s.nn.StartTime().UnixMilli(),
 		Address:   s.advertisedAddr(),
@@ -122,14 +120,15 @@ func (s *Server) overviewPageData(*http.Request) (any, error) {
 		Members:   s.peerStatuses(),
 		Start:     newStartupStatus(s.nn.StartupPhases(), time.Now()),
 	}
-	o.Kerberos, o.UpgradeStartedMs = s.console.kerberos, s.nn.UpgradeStartTime()
-	o.Problems = console.ListProblems(s.nn.Problems(o.Members))
-	return o, nil
+	page.Kerberos = s.console.kerberos
+	page.UpgradeStartedMs = s.nn.UpgradeStartTime()
+	page.Problems = console.ListProblems(s.nn.Problems(page.Members))
+	return page, nil
 }
 
 // peerStatuses returns the status of every HA NameNode, or nil for a standalone one.
 func (s *Server) peerStatuses() []control.Member {
-	if _, member := s.nn.Role(); !member {
+	if _, haEnabled := s.nn.Role(); !haEnabled {
 		return nil
 	}
 	return queryPeerStatuses(s.nn)
@@ -145,12 +144,14 @@ func (s *Server) datanodesPageData(*http.Request) (any, error) {
 			names[r.Node.UUID] = name(r.Node.DataNodeID)
 		}
 	}
+
 	arrays := map[string][]dfs.ArrayStatus{}
 	for _, r := range live {
 		if list := s.nn.RAIDArrays(r.Node.UUID); len(list) > 0 {
 			arrays[r.Node.UUID] = list
 		}
 	}
+
 	health := map[string]string{}
 	for _, node := range s.nn.DataNodeStates() {
 		if node.Down {
@@ -159,6 +160,7 @@ func (s *Server) datanodesPageData(*http.Request) (any, error) {
 			health[node.Info.UUID] = "suspect"
 		}
 	}
+
 	return struct {
 		NowMs      int64
 		Live, Dead []dfs.DataNodeStorageReport
@@ -181,8 +183,9 @@ const (
 // redundancyPageData returns the data of the web console's redundancy page: missing blocks, why
 // repairs are waiting, the data that one more failure would lose, and the RAID-5 arrays.
 func (s *Server) redundancyPageData(*http.Request) (any, error) {
-	risks, all := s.nn.BlockHealthView().DataLossRisks(maxRiskBlocks)
+	risks, allRisks := s.nn.BlockHealthView().DataLossRisks(maxRiskBlocks)
 	stats := s.nn.BlockStats()
+
 	type waitingBlocks struct {
 		Reason string
 		Blocks int64
@@ -193,6 +196,7 @@ func (s *Server) redundancyPageData(*http.Request) (any, error) {
 			waiting = append(waiting, waitingBlocks{reason.Description(), count})
 		}
 	}
+
 	type locatedArray struct {
 		Node  string
 		Array dfs.ArrayStatus
@@ -203,6 +207,7 @@ func (s *Server) redundancyPageData(*http.Request) (any, error) {
 			arrays = append(arrays, locatedArray{r.Node.TransferAddr(), a})
 		}
 	}
+
 	return struct {
 		Counts   namespace.Counts
 		Blocks   blockmanager.Stats
@@ -211,7 +216,15 @@ func (s *Server) redundancyPageData(*http.Request) (any, error) {
 		AllRisks bool
 		Waiting  []waitingBlocks
 		Arrays   []locatedArray
-	}{s.nn.NamespaceCounts(), stats, s.nn.BlockHealthView().MissingBlocks(maxShownMissing), risks, all, waiting, arrays}, nil
+	}{
+		Counts:   s.nn.NamespaceCounts(),
+		Blocks:   stats,
+		Missing:  s.nn.BlockHealthView().MissingBlocks(maxShownMissing),
+		Risks:    risks,
+		AllRisks: allRisks,
+		Waiting:  waiting,
+		Arrays:   arrays,
+	}, nil
 }
 
 func (s *Server) snapshotsPageData(*http.Request) (any, error) {
@@ -232,13 +245,14 @@ func (s *Server) nameNodesView(cfg *Config) console.View {
 	return func(r *http.Request) (any, error) {
 		consoles := map[string]string{}
 		if cfg.Peers != nil {
-			for _, p := range cfg.Peers() {
-				consoles[p.Name] = p.HTTP
+			for _, peer := range cfg.Peers() {
+				consoles[peer.Name] = peer.HTTP
 				if r.TLS != nil {
-					consoles[p.Name] = p.HTTPS
+					consoles[peer.Name] = peer.HTTPS
 				}
 			}
 		}
+
 		role, _ := s.nn.Role()
 		return struct {
 			Term    uint64

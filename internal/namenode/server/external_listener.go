@@ -31,21 +31,27 @@ const (
 	externalPublicKey = "redoubt.external.public.address"
 )
 
-// Limits of the external port's connections. An HTTP upload buffers up to a pipeline's window of packets.
+// Limits of the external port's connections. An HTTP upload buffers up to a pipeline's window of
+// packets.
 const (
 	maxExternalTransfers = 4096
 	maxExternalHTTPConns = 256
 )
 
-// validateExternalListener refuses the settings whose protection would not hold on the external port.
+// validateExternalListener refuses the settings whose protection would not hold on the external
+// port.
 func (c *Config) validateExternalListener() error {
-	const readsRequests = "the NameNode must read each data transfer request to find its DataNode, which SASL prevents"
+	const readsRequests = "the NameNode must read each data transfer request to find its DataNode, " +
+		"which SASL prevents"
 	refuse := func(setting, reason string) error {
-		return fmt.Errorf("%s cannot be combined with %s, because %s: unset one of them", externalListenKey, setting, reason)
+		return fmt.Errorf("%s cannot be combined with %s, because %s: unset one of them",
+			externalListenKey, setting, reason)
 	}
+
 	switch {
 	case c.External.Listen == "" && c.External.Public != "":
-		return fmt.Errorf("%s has no effect unless %s is set, for example to 0.0.0.0:8021", externalPublicKey, externalListenKey)
+		return fmt.Errorf("%s has no effect unless %s is set, for example to 0.0.0.0:8021",
+			externalPublicKey, externalListenKey)
 	case c.External.Listen == "":
 		return nil
 	case c.Security != nil:
@@ -63,14 +69,21 @@ func (c *Config) validateExternalListener() error {
 }
 
 // newExternalListener returns the listener for the external port, which does not serve yet.
-func (s *Server) newExternalListener(cfg *Config, port net.Listener, maxConns int) (*external.Listener, error) {
+func (s *Server) newExternalListener(
+	cfg *Config, port net.Listener, maxConns int,
+) (*external.Listener, error) {
 	public, err := external.ParseAddress(cmp.Or(cfg.External.Public, "localhost:"+portFromAddr(port.Addr())))
 	if err != nil {
 		return nil, err
 	}
 	return external.NewListener(port, external.Config{
-		Cluster: s.nn, Superuser: cfg.NameNode.Superuser, Public: public, MaxConns: maxConns, Dial: cfg.Dial, Log: s.log,
-		Peers: func() []external.Address { return peerPublicAddrs(cfg) },
+		Cluster:   s.nn,
+		Superuser: cfg.NameNode.Superuser,
+		Public:    public,
+		MaxConns:  maxConns,
+		Dial:      cfg.Dial,
+		Log:       s.log,
+		Peers:     func() []external.Address { return peerPublicAddrs(cfg) },
 	}), nil
 }
 
@@ -87,21 +100,27 @@ func peerPublicAddrs(cfg *Config) (list []external.Address) {
 	return list
 }
 
-// setUpExternalPort prepares the external port's listener and its RPC server. That has its own
-// connection limit, so that external clients cannot displace DataNodes, and only the clients' protocols.
-func (s *Server) setUpExternalPort(cfg *Config, port net.Listener, rpc *hadooprpc.Server, opt clientrpc.Options) error {
+// setUpExternalPort prepares the external port's listener and its RPC server. That server has its
+// own connection limit, so that external clients cannot displace DataNodes, and serves only the
+// clients' protocols.
+func (s *Server) setUpExternalPort(
+	cfg *Config, port net.Listener, rpc *hadooprpc.Server, opt clientrpc.Options,
+) error {
 	descriptors := netlimit.FDsAvailableForConns()
-	l, err := s.newExternalListener(cfg, port, netlimit.PortConnLimit(maxExternalTransfers, descriptors, externalTransferPercent, external.FDsPerConn))
+	maxTransfers := netlimit.PortConnLimit(maxExternalTransfers, descriptors,
+		externalTransferPercent, external.FDsPerConn)
+	listener, err := s.newExternalListener(cfg, port, maxTransfers)
 	if err != nil {
 		return err
 	}
-	s.external.Store(l)
+	s.external.Store(listener)
 	s.externalRPC = rpc
+
 	rpc.MaxConns = netlimit.PortConnLimit(maxRPCConns, descriptors, externalRPCPercent, 1)
-	clientrpc.RegisterUserProtocols(rpc, l.WrapNameNode(newAdminService(s.nn, &cfg.NameNode)), opt)
-	l.HandleDataNodeProtocol(rpc)
+	clientrpc.RegisterUserProtocols(rpc, listener.WrapNameNode(newAdminService(s.nn, &cfg.NameNode)), opt)
+	listener.HandleDataNodeProtocol(rpc)
 	control.HandleAdminProtocol(rpc, s.nn, control.AdminPorts{
-		WebPort:          func() string { return strconv.Itoa(int(l.PublicAddress().Port)) },
+		WebPort:          func() string { return strconv.Itoa(int(listener.PublicAddress().Port)) },
 		SetPublicAddress: s.SetPublicAddress,
 	})
 	return nil
@@ -109,20 +128,25 @@ func (s *Server) setUpExternalPort(cfg *Config, port net.Listener, rpc *hadooprp
 
 // serveExternalPort starts accepting connections on the external port, if there is one.
 func (s *Server) serveExternalPort() {
-	l := s.external.Load()
-	if l == nil {
+	listener := s.external.Load()
+	if listener == nil {
 		return
 	}
-	s.serveRPC(s.externalRPC, l.RPC())
+	s.serveRPC(s.externalRPC, listener.RPC())
+
 	const fdsPerConn = 2 // one is for a DataNode
-	maxConns := netlimit.PortConnLimit(maxExternalHTTPConns, netlimit.FDsAvailableForConns(), externalHTTPPercent, fdsPerConn)
-	s.web.ServeListener("external HTTP", netlimit.NewHTTPListener(l.HTTP(), maxConns, "HTTP on the external port", s.log))
+	maxConns := netlimit.PortConnLimit(maxExternalHTTPConns, netlimit.FDsAvailableForConns(),
+		externalHTTPPercent, fdsPerConn)
+	s.web.ServeListener("external HTTP",
+		netlimit.NewHTTPListener(listener.HTTP(), maxConns, "HTTP on the external port", s.log))
+
 	s.wg.Go(func() {
-		if err := l.Serve(); err != nil {
+		if err := listener.Serve(); err != nil {
 			s.end.Signal(err)
 		}
 	})
-	s.log.Info("serving external clients", "address", s.externalAddr.String(), "public", l.PublicAddress().String())
+	s.log.Info("serving external clients",
+		"address", s.externalAddr.String(), "public", listener.PublicAddress().String())
 }
 
 // ExternalAddr returns the listen address of the external port, or nil.
@@ -130,8 +154,8 @@ func (s *Server) ExternalAddr() net.Addr { return s.externalAddr }
 
 // PublicAddress returns the host:port under which clients reach the external port, or "".
 func (s *Server) PublicAddress() string {
-	if l := s.external.Load(); l != nil {
-		return l.PublicAddress().String()
+	if listener := s.external.Load(); listener != nil {
+		return listener.PublicAddress().String()
 	}
 	return ""
 }
@@ -139,15 +163,17 @@ func (s *Server) PublicAddress() string {
 // SetPublicAddress changes the host:port under which clients reach the external port, until the
 // server stops.
 func (s *Server) SetPublicAddress(addr string) error {
-	l := s.external.Load()
-	if l == nil {
-		return dfs.Errorf(dfs.IllegalState, "The NameNode has no external port: set %s, and restart it", externalListenKey)
+	listener := s.external.Load()
+	if listener == nil {
+		return dfs.Errorf(dfs.IllegalState,
+			"The NameNode has no external port: set %s, and restart it", externalListenKey)
 	}
+
 	public, err := external.ParseAddress(addr)
 	if err != nil {
 		return dfs.Errorf(dfs.IllegalArgument, "%v", err)
 	}
-	l.SetPublicAddress(public)
+	listener.SetPublicAddress(public)
 	s.log.Info("the public address of the external port has changed", "public", public.String())
 	return nil
 }
@@ -158,12 +184,16 @@ func (s *Server) isPublicHost(name string) bool {
 	return l != nil && l.PublicAddress().Host == name
 }
 
-// newWebHDFSRouter returns a handler that passes the requests of external clients to one that proxies
-// file data, instead of redirecting them to DataNodes.
-func (s *Server) newWebHDFSRouter(c webhdfs.Config) http.Handler {
-	direct := webhdfs.New(c)
-	c.Clients, c.Gateway, c.RPCAddr = s.console.clients, true, ""
-	proxy := webhdfs.New(c)
+// newWebHDFSRouter returns a WebHDFS handler that proxies file data for external clients, instead
+// of redirecting them to DataNodes.
+func (s *Server) newWebHDFSRouter(cfg webhdfs.Config) http.Handler {
+	direct := webhdfs.New(cfg)
+
+	cfg.Clients = s.console.clients
+	cfg.Gateway = true
+	cfg.RPCAddr = ""
+	proxy := webhdfs.New(cfg)
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, isExternal := r.Context().Value(http.LocalAddrContextKey).(external.LocalAddr); isExternal {
 			proxy.ServeHTTP(w, r)

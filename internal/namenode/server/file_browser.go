@@ -17,15 +17,22 @@ import (
 // the NameNode, because a page may not follow a redirect to a DataNode and often cannot reach one.
 const browserPath = "/console" + webhdfs.Prefix
 
-// newProxyClients returns the clients with which the NameNode proxies file data over HTTP. They call it
-// in-process from the HTTP client's address, which its host checks and its audit log thus see.
+// newProxyClients returns the clients with which the NameNode proxies file data over HTTP. They
+// call the NameNode in-process from the HTTP client's address, so that the host checks and the
+// audit log see that address.
 func (s *Server) newProxyClients(cfg *Config) *webhdfs.ClientPool {
 	own := loopbackAddr(s.rpcAddr)
-	clients := webhdfs.NewClientPool(client.Config{NameNodes: []string{own}, RetryTimeout: browserFailoverTimeout, Write: cfg.WebHDFS.Write,
-		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()})
+	clients := webhdfs.NewClientPool(client.Config{
+		NameNodes:    []string{own},
+		RetryTimeout: browserFailoverTimeout,
+		Write:        cfg.WebHDFS.Write,
+		Keys:         cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS),
+		Security:     cfg.Security.ClientSecurity(),
+	})
 	if cfg.Peers != nil {
 		clients.NameNodes = func() []string { return append([]string{own}, peerRPCAddrs(cfg)...) }
 	}
+
 	clients.Dial = func(ctx context.Context, from netip.Addr, addr string) (net.Conn, error) {
 		if addr != own {
 			return cfg.Dial(ctx, addr)
@@ -47,8 +54,15 @@ func (c forwardedConn) RemoteAddr() net.Addr { return c.from }
 
 // newFileBrowser returns the handler of the web console's file browser.
 func (s *Server) newFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache) http.Handler {
-	files := http.StripPrefix("/console", webhdfs.New(webhdfs.Config{Options: cfg.WebHDFS, Clients: s.console.clients, Gateway: true,
-		Kerberos: cfg.Security != nil, Tokens: tokenCache, Log: s.log}))
+	files := http.StripPrefix("/console", webhdfs.New(webhdfs.Config{
+		Options:  cfg.WebHDFS,
+		Clients:  s.console.clients,
+		Gateway:  true,
+		Kerberos: cfg.Security != nil,
+		Tokens:   tokenCache,
+		Log:      s.log,
+	}))
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Reject impersonation: a standby calls the active NameNode, whose proxy user check would
 		// see the standby's address instead of the client's.
@@ -85,7 +99,8 @@ const browserFailoverTimeout = 5 * time.Second
 
 // isFileBrowserWrite reports whether r modifies files through the console's file browser.
 func isFileBrowserWrite(r *http.Request) bool {
-	return strings.HasPrefix(r.URL.Path, browserPath) && r.Method != http.MethodGet && r.Method != http.MethodHead
+	return strings.HasPrefix(r.URL.Path, browserPath) &&
+		r.Method != http.MethodGet && r.Method != http.MethodHead
 }
 
 // loopbackAddr returns the address at which a listener can be reached from the same machine.

@@ -15,10 +15,13 @@ import (
 // Metrics of an HA cluster.
 
 var (
-	descIsActive = newMetricDesc("active", "1 while this NameNode is active. A single NameNode is always active.")
-	descTerm     = newMetricDesc("term", "The current Raft term.")
-	descPeers    = newMetricDesc("members", "NameNodes in the Raft group, by state: answers (reachable) or silent (unreachable).", "state")
-	descPeerLag  = newMetricDesc("peer_lag_transactions", "Transactions by which a NameNode lags behind the most up-to-date one in the Raft group.", "name")
+	descIsActive = newMetricDesc("active",
+		"1 while this NameNode is active. A single NameNode is always active.")
+	descTerm  = newMetricDesc("term", "The current Raft term.")
+	descPeers = newMetricDesc("members",
+		"NameNodes in the Raft group, by state: answers (reachable) or silent (unreachable).", "state")
+	descPeerLag = newMetricDesc("peer_lag_transactions",
+		"Transactions by which a NameNode lags behind the most up-to-date one in the Raft group.", "name")
 )
 
 func queryPeerStatuses(nn *namenode.NameNode) []control.Member {
@@ -31,55 +34,67 @@ func describeHAMetrics(ch chan<- *prometheus.Desc) {
 	}
 }
 
-func collectHAMetrics(nn *namenode.NameNode, peers []control.Member, gauge func(*prometheus.Desc, float64, ...string)) {
-	isLeader := 0.0
+func collectHAMetrics(
+	nn *namenode.NameNode, peers []control.Member, gauge func(*prometheus.Desc, float64, ...string),
+) {
+	isActive := 0.0
 	if nn.State() == dfs.HAActive {
-		isLeader = 1
+		isActive = 1
 	}
-	gauge(descIsActive, isLeader)
-	role, member := nn.Role()
-	if !member {
+	gauge(descIsActive, isActive)
+
+	role, haEnabled := nn.Role()
+	if !haEnabled {
 		return
 	}
 	gauge(descTerm, float64(role.Term))
-	var last dfs.TxID
+
+	var newest dfs.TxID
 	responding := 0
-	for _, m := range peers {
-		if m.Problem == "" {
-			last = max(last, m.Applied)
+	for _, peer := range peers {
+		if peer.Problem == "" {
+			newest = max(newest, peer.Applied)
 			responding++
 		}
 	}
 	gauge(descPeers, float64(responding), "answers")
 	gauge(descPeers, float64(len(peers)-responding), "silent")
-	for _, m := range peers {
-		if m.Problem == "" {
-			gauge(descPeerLag, float64(last-m.Applied), m.Name)
+
+	for _, peer := range peers {
+		if peer.Problem == "" {
+			gauge(descPeerLag, float64(newest-peer.Applied), peer.Name)
 		}
 	}
 }
 
 // haStateName returns HDFS's name for an HA state.
-func haStateName(s dfs.HAState) string {
-	return map[dfs.HAState]string{dfs.HAInitializing: "initializing", dfs.HAActive: "active", dfs.HAStandby: "standby", dfs.HAObserver: "observer"}[s]
+func haStateName(state dfs.HAState) string {
+	return map[dfs.HAState]string{
+		dfs.HAInitializing: "initializing",
+		dfs.HAActive:       "active",
+		dfs.HAStandby:      "standby",
+		dfs.HAObserver:     "observer",
+	}[state]
 }
 
 // raftGroupJMXBean returns the JMX bean with the HA peers' status, or nil without HA.
 func (s *Server) raftGroupJMXBean() []web.Bean {
-	role, member := s.nn.Role()
-	if !member {
+	role, haEnabled := s.nn.Role()
+	if !haEnabled {
 		return nil
 	}
-	list := queryPeerStatuses(s.nn)
-	return []web.Bean{{Name: "Hadoop:service=NameNode,name=Group", Type: "redoubt.Group", Attrs: []web.Attr{
-		{
-			Name:  "Leader",
-			Value: role.Leader,
+
+	peers := queryPeerStatuses(s.nn)
+	return []web.Bean{{
+		Name: "Hadoop:service=NameNode,name=Group",
+		Type: "redoubt.Group",
+		Attrs: []web.Attr{
+			{Name: "Leader", Value: role.Leader},
+			{Name: "Term", Value: role.Term},
+			{Name: "Members", Value: peers},
+			{Name: "Problems", Value: control.RaftGroupWarnings(peers)},
 		},
-		{Name: "Term", Value: role.Term},
-		{Name: "Members", Value: list},
-		{Name: "Problems", Value: control.RaftGroupWarnings(list)},
-	}}}
+	}}
 }
 
 // isConfirmedLeader reports whether this NameNode is active, and a Raft majority confirms that. It
@@ -93,12 +108,13 @@ func (s *Server) isConfirmedLeader() bool {
 // haStatusLinesForHealthCheck returns the HA status lines for /healthz. A standby counts as
 // healthy.
 func (s *Server) haStatusLinesForHealthCheck() []string {
-	role, member := s.nn.Role()
+	role, haEnabled := s.nn.Role()
 	switch {
-	case !member:
+	case !haEnabled:
 		return nil
 	case role.Leader == "" || role.IsLeader && !s.isConfirmedLeader(): // role may be outdated
 		return []string{"no NameNode is active: a majority of the NameNodes is down, or an election is in progress"}
 	}
-	return []string{fmt.Sprintf("%s: NameNode %s is active in term %d", haStateName(s.nn.State()), role.Leader, role.Term)}
+	return []string{fmt.Sprintf("%s: NameNode %s is active in term %d",
+		haStateName(s.nn.State()), role.Leader, role.Term)}
 }

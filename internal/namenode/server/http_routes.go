@@ -23,38 +23,49 @@ import (
 // if enabled, /debug/pprof/.
 func (s *Server) newHTTPHandler(cfg *Config) *web.Mux {
 	checkHealth := func() (string, error) { return s.checkHealth(cfg.Security != nil) }
-	mux := web.NewMux(web.Config{Health: checkHealth, Metrics: cfg.Registry, Beans: s.newJMXBeanProvider(cfg), Profiles: cfg.Profiles})
-	shown := console.Config{Server: "namenode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil}
+	mux := web.NewMux(web.Config{
+		Health:   checkHealth,
+		Metrics:  cfg.Registry,
+		Beans:    s.newJMXBeanProvider(cfg),
+		Profiles: cfg.Profiles,
+	})
+
+	consoleCfg := console.Config{Server: "namenode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil}
 	if !cfg.WebHDFS.Disabled {
-		shown.Files = browserPath[1:]
-		shown.User = cfg.ConsoleUser
+		consoleCfg.Files = browserPath[1:]
+		consoleCfg.User = cfg.ConsoleUser
 	}
-	console.Register(mux, shown)
+	console.Register(mux, consoleCfg)
 	cfg.Inside.Register(mux, s.nn.CheckSuperuser)
+
 	mux.Handle("GET /imagetransfer", web.AdminTicket, s.imageHandler())
 	mux.HandleFunc("GET /startupProgress", web.AnyUser, startupProgressHandler(s.nn.StartupPhases))
 	mux.HandleFunc("GET /topology", web.Monitoring, s.serveTopology)
 	mux.HandleFunc("GET /isActive", web.AnyUser, func(w http.ResponseWriter, _ *http.Request) {
 		if cfg.NameNode.Group != nil && s.nn.ActiveTerm() == 0 {
-			http.Error(w, "I am not Active!", http.StatusMethodNotAllowed) // Hadoop's standby also responds with 405
+			// Hadoop's standby also responds with 405.
+			http.Error(w, "I am not Active!", http.StatusMethodNotAllowed)
 			return
 		}
 		fmt.Fprint(w, "I am Active!")
 	})
 	mux.Handle("GET /changes", web.CheckedByHandler, eventStreamHandler(s.nn))
-	check := fsck.Config{Source: s.nn, Log: s.log}
+
+	fsckCfg := fsck.Config{Source: s.nn, Log: s.log}
 	if cfg.NameNode.Group != nil {
-		check.BeginRead = s.beginLinearizableRead
+		fsckCfg.BeginRead = s.beginLinearizableRead
 	}
-	mux.Handle("GET /fsck", web.CheckedByHandler, fsck.Handler(check))
-	var issued *webhdfs.TokenCache
+	mux.Handle("GET /fsck", web.CheckedByHandler, fsck.Handler(fsckCfg))
+
+	var tokenCache *webhdfs.TokenCache
 	if cfg.Security != nil {
-		issued = &webhdfs.TokenCache{LocalTokenService: s.nn.DelegationTokenManager()}
+		tokenCache = &webhdfs.TokenCache{LocalTokenService: s.nn.DelegationTokenManager()}
 	}
 	if !cfg.WebHDFS.Disabled {
 		s.console.clients = s.newProxyClients(cfg)
-		mux.HandleTree(webhdfs.Prefix, web.CheckedByHandler, s.newWebHDFSRouter(s.newWebHDFSConfig(cfg, issued)))
-		mux.HandleTree(browserPath, web.CheckedByHandler, s.newFileBrowser(cfg, issued))
+		router := s.newWebHDFSRouter(s.newWebHDFSConfig(cfg, tokenCache))
+		mux.HandleTree(webhdfs.Prefix, web.CheckedByHandler, router)
+		mux.HandleTree(browserPath, web.CheckedByHandler, s.newFileBrowser(cfg, tokenCache))
 	}
 	return mux
 }
@@ -73,7 +84,7 @@ func (s *Server) newOriginCheck(cfg *Config) web.OriginCheck {
 }
 
 func (s *Server) newWebHDFSConfig(cfg *Config, tokenCache *webhdfs.TokenCache) webhdfs.Config {
-	c := webhdfs.Config{
+	webCfg := webhdfs.Config{
 		Options:    cfg.WebHDFS,
 		Namesystem: webhdfs.NewLocalNamesystem(newAdminService(s.nn, &cfg.NameNode)),
 		RPCAddr:    cfg.NameNode.ClientAddress,
@@ -82,21 +93,22 @@ func (s *Server) newWebHDFSConfig(cfg *Config, tokenCache *webhdfs.TokenCache) w
 		Log:        s.log,
 		Datanodes:  func() []dfs.DataNodeInfo { return s.nn.Datanodes(dfs.ReportLive) },
 		IsSuspect:  func(uuid string) bool { return !s.nn.IsDataNodeHealthy(uuid) },
-		Authorize:  func(c *protocol.Caller) error { return authorizeProxyUser(cfg, c, s.nn.Groups) },
+		Authorize:  func(caller *protocol.Caller) error { return authorizeProxyUser(cfg, caller, s.nn.Groups) },
 	}
-	c.AwaitStartup = s.nn.AwaitStartup
+	webCfg.AwaitStartup = s.nn.AwaitStartup
+
 	if tokens := s.nn.DelegationTokenManager(); tokens != nil && cfg.Security == nil {
-		c.Tokens = &webhdfs.TokenCache{LocalTokenService: tokens}
+		webCfg.Tokens = &webhdfs.TokenCache{LocalTokenService: tokens}
 	}
 	if cfg.NameNode.Group != nil {
-		c.BeginRead = s.beginLinearizableRead
+		webCfg.BeginRead = s.beginLinearizableRead
 	}
-	return c
+	return webCfg
 }
 
 // authorizeProxyUser returns an error unless the real user may impersonate the effective user.
-func authorizeProxyUser(cfg *Config, c *protocol.Caller, groups authorize.Groups) error {
-	peer := &hadooprpc.Peer{User: c.User, RealUser: c.RealUser, Addr: c.Addr, Proof: c.Auth}
+func authorizeProxyUser(cfg *Config, caller *protocol.Caller, groups authorize.Groups) error {
+	peer := &hadooprpc.Peer{User: caller.User, RealUser: caller.RealUser, Addr: caller.Addr, Proof: caller.Auth}
 	if err := cfg.Access.Authorize(peer, hdfspb.ClientProtocol, groups); err != nil {
 		return dfs.Errorf(dfs.Authorization, "%v", err)
 	}
@@ -111,7 +123,11 @@ func portFromAddr(a net.Addr) string {
 // beginLinearizableRead returns a standby error unless this HA NameNode is active. After reading,
 // the caller must call confirm, which checks with a majority that the NameNode is still active.
 func (s *Server) beginLinearizableRead(ctx context.Context) (confirm func() error, err error) {
-	standby := &dfs.Error{Kind: dfs.Standby, Msg: "Operation category READ is not supported in state standby. Visit https://s.apache.org/sbnn-error"}
+	standby := &dfs.Error{
+		Kind: dfs.Standby,
+		Msg:  "Operation category READ is not supported in state standby. Visit https://s.apache.org/sbnn-error",
+	}
+
 	term := s.nn.ActiveTerm()
 	if term == 0 && s.nn.AwaitLeader(ctx) == nil {
 		term = s.nn.ActiveTerm()
@@ -119,6 +135,7 @@ func (s *Server) beginLinearizableRead(ctx context.Context) (confirm func() erro
 	if term == 0 {
 		return nil, standby
 	}
+
 	return func() error {
 		if s.nn.ConfirmTermForResponses(ctx, term) != nil {
 			return standby

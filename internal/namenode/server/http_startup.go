@@ -46,30 +46,28 @@ func (hh *switchableHTTPHandler) ServeHTTP(w http.ResponseWriter, r *http.Reques
 
 // startHTTP starts the HTTP servers, which show the startup progress until the namespace is loaded.
 func (s *Server) startHTTP(cfg *Config, ports *node.WebPorts) (err error) {
-	d := &cfg.NameNode.Durable
-	if d.Startup == nil {
-		d.Startup = new(safemode.StartupProgress)
+	durable := &cfg.NameNode.Durable
+	if durable.Startup == nil {
+		durable.Startup = new(safemode.StartupProgress)
 	}
-	// The reason names other servers, and on a secure cluster /healthz must not. It is also logged.
+
+	// The reason for a wait names other servers, which /healthz must not do on a secure cluster.
+	// The reason is also logged.
 	if cfg.NameNode.Group != nil && cfg.Security == nil {
 		group := *cfg.NameNode.Group
 		group.OnWait = func(reason string) { s.front.waitReason.Store(&reason) }
 		cfg.NameNode.Group = &group
 	}
-	s.front.setHandler(s.front.startupHandler(d.Startup))
-	s.web, err = ports.Serve(
-		cfg.Security.WithHTTPAuthFilter(
-			node.HTTPConfig{
-				Guard:     s.newOriginCheck(cfg),
-				MaxConns:  netlimit.PortConnLimit(maxHTTPConns, netlimit.FDsAvailableForConns(), 10, 1),
-				Log:       s.log,
-				Registry:  cfg.Registry,
-				OnFailure: s.end.Signal,
-			},
-			&s.front,
-			s.front.authenticationConfig(cfg),
-		),
-	)
+
+	s.front.setHandler(s.front.startupHandler(durable.Startup))
+	httpCfg := node.HTTPConfig{
+		Guard:     s.newOriginCheck(cfg),
+		MaxConns:  netlimit.PortConnLimit(maxHTTPConns, netlimit.FDsAvailableForConns(), 10, 1),
+		Log:       s.log,
+		Registry:  cfg.Registry,
+		OnFailure: s.end.Signal,
+	}
+	s.web, err = ports.Serve(cfg.Security.WithHTTPAuthFilter(httpCfg, &s.front, s.front.authenticationConfig(cfg)))
 	return err
 }
 
@@ -83,6 +81,7 @@ func (hh *switchableHTTPHandler) authenticationConfig(cfg *Config) signin.Config
 		}
 		return nil, errStarting
 	}
+
 	return signin.Config{
 		Owner:              cfg.NameNode.Superuser,
 		Groups:             groups,
@@ -97,18 +96,21 @@ func (hh *switchableHTTPHandler) authenticationConfig(cfg *Config) signin.Config
 }
 
 // startupHandler returns the handler for a NameNode that is still starting.
-func (hh *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) *web.Mux {
+func (hh *switchableHTTPHandler) startupHandler(progress *safemode.StartupProgress) *web.Mux {
 	hh.replaced = make(chan struct{})
 	mux := new(web.Mux)
-	console.Register(mux, console.Config{Server: "namenode", Views: map[string]console.View{"overview": func(*http.Request) (any, error) {
-		return struct{ Starting startupStatus }{newStartupStatus(s.Phases(), time.Now())}, nil
-	}}})
-	mux.HandleFunc("GET /startupProgress", web.AnyUser, startupProgressHandler(s.Phases))
+
+	overview := func(*http.Request) (any, error) {
+		return struct{ Starting startupStatus }{newStartupStatus(progress.Phases(), time.Now())}, nil
+	}
+	console.Register(mux, console.Config{Server: "namenode", Views: map[string]console.View{"overview": overview}})
+	mux.HandleFunc("GET /startupProgress", web.AnyUser, startupProgressHandler(progress.Phases))
+
 	unavailable := func(w http.ResponseWriter, _ *http.Request) {
 		what := "preparing its directories"
-		for _, p := range s.Phases() {
-			if !p.Began.IsZero() && p.Ended.IsZero() {
-				what = fmt.Sprintf("%s, %d of %d", p.Description, p.Done, p.Total)
+		for _, phase := range progress.Phases() {
+			if !phase.Began.IsZero() && phase.Ended.IsZero() {
+				what = fmt.Sprintf("%s, %d of %d", phase.Description, phase.Done, phase.Total)
 			}
 		}
 		if reason := hh.waitReason.Load(); reason != nil && *reason != "" {
@@ -117,8 +119,9 @@ func (hh *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) *we
 		http.Error(w, "The NameNode is starting: "+what, http.StatusServiceUnavailable)
 	}
 	mux.HandleFunc("/healthz", web.Public, unavailable)
+
 	// Like an RPC, a WebHDFS request waits while the namespace loads.
-	mux.HandleTree(webhdfs.Prefix, web.CheckedByHandler, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	awaitStartup := func(w http.ResponseWriter, r *http.Request) {
 		fairqueue.StepAside(r.Context())
 		ctx, cancel := context.WithTimeout(r.Context(), safemode.MaxCallWait)
 		defer cancel()
@@ -131,7 +134,9 @@ func (hh *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) *we
 		case <-ctx.Done():
 		}
 		unavailable(w, r)
-	}))
+	}
+	mux.HandleTree(webhdfs.Prefix, web.CheckedByHandler, http.HandlerFunc(awaitStartup))
+
 	mux.HandleFunc("/", web.AnyUser, unavailable)
 	return mux
 }

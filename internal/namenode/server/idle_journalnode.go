@@ -32,6 +32,7 @@ func (j *IdleJournalNode) Run(ctx context.Context, ready func()) error {
 		}
 		go acceptAndCloseConnections(rpc)
 	}
+
 	ready()
 	if pages == nil {
 		<-ctx.Done()

@@ -18,9 +18,9 @@ import (
 //	?getimage=1&txid=latest    X-Image-Edits-Name: fsimage_...   X-MD5-Digest: ...
 func (s *Server) imageHandler() http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		q := r.URL.Query()
+		query := r.URL.Query()
 		var txid *dfs.TxID
-		if text := q.Get("txid"); text != "latest" {
+		if text := query.Get("txid"); text != "latest" {
 			n, err := strconv.ParseUint(text, 10, 64)
 			if err != nil {
 				http.Error(w, "txid is neither a number nor latest", http.StatusBadRequest)
@@ -28,10 +28,11 @@ func (s *Server) imageHandler() http.HandlerFunc {
 			}
 			txid = new(dfs.TxID(n))
 		}
-		if !q.Has("getimage") {
+		if !query.Has("getimage") {
 			http.Error(w, "only images can be fetched: getimage=1", http.StatusGone)
 			return
 		}
+
 		if err := s.sendImage(w, r, txid); err != nil {
 			s.log.Warn("cannot send image", "to", r.RemoteAddr, "err", err)
 		}
@@ -40,31 +41,34 @@ func (s *Server) imageHandler() http.HandlerFunc {
 
 // sendImage writes an image with its MD5 digest to w. The returned error is only for logging.
 func (s *Server) sendImage(w http.ResponseWriter, r *http.Request, txid *dfs.TxID) error {
-	name, f, err := s.nn.OpenImage(txid)
+	name, image, err := s.nn.OpenImage(txid)
 	if err != nil {
 		http.Error(w, "GetImage failed: "+err.Error(), http.StatusGone)
 		return err
 	}
-	defer f.Close()
-	size, err := f.Size()
-	sum := md5.New()
+	defer image.Close()
+
+	// The digest goes into a header, so the image is read twice.
+	size, err := image.Size()
+	digest := md5.New()
 	const batch = 1 << 20
-	for at := int64(0); at < size && err == nil; at += batch {
+	for offset := int64(0); offset < size && err == nil; offset += batch {
 		if err = fairqueue.Continue(r.Context()); err == nil {
-			_, err = io.Copy(sum, io.NewSectionReader(f, at, min(batch, size-at)))
+			_, err = io.Copy(digest, io.NewSectionReader(image, offset, min(batch, size-offset)))
 		}
 	}
 	if err != nil {
 		http.Error(w, "GetImage failed: "+err.Error(), http.StatusGone)
 		return err
 	}
-	h := w.Header()
-	h.Set("Content-Type", "application/octet-stream")
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Content-Length", strconv.FormatInt(size, 10))
-	h.Set("Content-Disposition", "attachment; filename="+name)
-	h.Set("X-Image-Edits-Name", name)
-	h.Set("X-MD5-Digest", hex.EncodeToString(sum.Sum(nil)))
-	_, err = io.Copy(w, io.NewSectionReader(f, 0, size))
+
+	header := w.Header()
+	header.Set("Content-Type", "application/octet-stream")
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Content-Length", strconv.FormatInt(size, 10))
+	header.Set("Content-Disposition", "attachment; filename="+name)
+	header.Set("X-Image-Edits-Name", name)
+	header.Set("X-MD5-Digest", hex.EncodeToString(digest.Sum(nil)))
+	_, err = io.Copy(w, io.NewSectionReader(image, 0, size))
 	return err
 }

@@ -52,43 +52,55 @@ type eventJSON struct {
 	Removed     string            `json:"removedXAttr,omitempty"`
 }
 
-func newEventJSON(tx dfs.TxID, e *protocol.Event) eventJSON {
-	c := eventJSON{TxID: tx, Type: e.Kind.String(), Path: e.Path, Dst: e.Dst, Time: e.Time, Owner: e.Owner, Group: e.Group,
-		Replication: e.Replication, BlockSize: e.BlockSize, Overwrite: e.Overwrite, NewBlock: e.NewBlock}
-	mode := func() { c.Permission = strconv.FormatUint(uint64(e.Mode), 8) }
+func newEventJSON(tx dfs.TxID, event *protocol.Event) eventJSON {
+	out := eventJSON{
+		TxID:        tx,
+		Type:        event.Kind.String(),
+		Path:        event.Path,
+		Dst:         event.Dst,
+		Time:        event.Time,
+		Owner:       event.Owner,
+		Group:       event.Group,
+		Replication: event.Replication,
+		BlockSize:   event.BlockSize,
+		Overwrite:   event.Overwrite,
+		NewBlock:    event.NewBlock,
+	}
+
+	setPermission := func() { out.Permission = strconv.FormatUint(uint64(event.Mode), 8) }
 	switch {
-	case e.Kind == protocol.EventClose || e.Kind == protocol.EventTruncate:
-		if e.Size >= 0 {
-			c.Size = &e.Size
+	case event.Kind == protocol.EventClose || event.Kind == protocol.EventTruncate:
+		if event.Size >= 0 {
+			out.Size = &event.Size
 		}
-	case e.Kind == protocol.EventCreate:
-		c.INodeType = map[dfs.FileType]string{dfs.TypeFile: "FILE", dfs.TypeDirectory: "DIRECTORY"}[e.Type]
-		mode()
-	case e.Kind == protocol.EventMetadata:
-		c.Metadata = e.Meta.String()
-		switch e.Meta {
+	case event.Kind == protocol.EventCreate:
+		out.INodeType = map[dfs.FileType]string{dfs.TypeFile: "FILE", dfs.TypeDirectory: "DIRECTORY"}[event.Type]
+		setPermission()
+	case event.Kind == protocol.EventMetadata:
+		out.Metadata = event.Meta.String()
+		switch event.Meta {
 		case protocol.MetaPermission:
-			mode()
+			setPermission()
 		case protocol.MetaTimes:
-			if e.ModTime >= 0 {
-				c.ModTime = &e.ModTime
+			if event.ModTime >= 0 {
+				out.ModTime = &event.ModTime
 			}
-			if e.AccessTime >= 0 {
-				c.AccessTime = &e.AccessTime
+			if event.AccessTime >= 0 {
+				out.AccessTime = &event.AccessTime
 			}
 		case protocol.MetaACL:
-			for _, a := range e.ACL {
-				c.ACL = append(c.ACL, a.String())
+			for _, a := range event.ACL {
+				out.ACL = append(out.ACL, a.String())
 			}
 		case protocol.MetaXAttr:
-			if e.Removed {
-				c.Removed = e.XAttr.FullName()
+			if event.Removed {
+				out.Removed = event.XAttr.FullName()
 			} else {
-				c.XAttr = map[string][]byte{e.XAttr.FullName(): e.XAttr.Value}
+				out.XAttr = map[string][]byte{event.XAttr.FullName(): event.XAttr.Value}
 			}
 		}
 	}
-	return c
+	return out
 }
 
 // streamCursor is a position in the inotify event stream. tx is the current transaction, and done
@@ -113,19 +125,19 @@ func (c streamCursor) nextTxID() dfs.TxID {
 	return c.tx
 }
 
-func parseStreamCursor(s string) (streamCursor, error) {
-	tx, done, some := strings.Cut(s, ".")
+func parseStreamCursor(text string) (streamCursor, error) {
+	tx, done, hasPosition := strings.Cut(text, ".")
 	n, err := strconv.ParseUint(tx, 10, 62)
-	m := streamCursor{dfs.TxID(n), -1}
-	if some && err == nil {
-		var k uint64
-		k, err = strconv.ParseUint(done, 10, 31)
-		m.done = int(k)
+	cursor := streamCursor{dfs.TxID(n), -1}
+	if hasPosition && err == nil {
+		var position uint64
+		position, err = strconv.ParseUint(done, 10, 31)
+		cursor.done = int(position)
 	}
 	if err != nil {
-		return streamCursor{}, fmt.Errorf("%q is neither a transaction id nor an event id", s)
+		return streamCursor{}, fmt.Errorf("%q is neither a transaction id nor an event id", text)
 	}
-	return m, nil
+	return cursor, nil
 }
 
 // eventSource is the part of the NameNode that an event stream needs.
@@ -164,8 +176,8 @@ func eventStreamHandler(nn eventSource) http.HandlerFunc {
 // initFromRequest sets the inotify stream's path filter and starting position from the request. A
 // reconnecting client resumes after its last event. A new client gets only future events.
 func (s *eventStream) initFromRequest(r *http.Request) error {
-	q := r.URL.Query()
-	if p := q.Get("path"); p != "" {
+	query := r.URL.Query()
+	if p := query.Get("path"); p != "" {
 		names, err := dfs.PathComponents(p)
 		if err != nil {
 			return err
@@ -174,6 +186,7 @@ func (s *eventStream) initFromRequest(r *http.Request) error {
 			s.pathPrefix = dfs.JoinPath(names...)
 		}
 	}
+
 	last, err := s.nn.CurrentEditLogTxID(&s.caller)
 	if err != nil {
 		return err
@@ -181,7 +194,7 @@ func (s *eventStream) initFromRequest(r *http.Request) error {
 	s.cursor = streamCursor{last, -1}
 	after := r.Header.Get("Last-Event-ID")
 	if after == "" {
-		after = q.Get("after")
+		after = query.Get("after")
 	}
 	if after != "" {
 		s.cursor, err = parseStreamCursor(after)
@@ -191,11 +204,12 @@ func (s *eventStream) initFromRequest(r *http.Request) error {
 
 // run sends events until the client disconnects.
 func (s *eventStream) run(ctx context.Context) {
-	h := s.w.Header()
-	h.Set("Content-Type", "text/event-stream; charset=utf-8")
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Content-Type-Options", "nosniff")
+	header := s.w.Header()
+	header.Set("Content-Type", "text/event-stream; charset=utf-8")
+	header.Set("Cache-Control", "no-store")
+	header.Set("X-Content-Type-Options", "nosniff")
 	s.out.WriteString("retry: 1000\n\n")
+
 	for s.flush() == nil {
 		list, err := s.nn.EditsFromTxID(&s.caller, s.cursor.nextTxID())
 		if err != nil {
@@ -205,8 +219,9 @@ func (s *eventStream) run(ctx context.Context) {
 			s.writeEvents(list)
 			continue
 		}
-		quiet, cancel := context.WithTimeout(ctx, keepAliveInterval)
-		err = s.nn.AwaitEdits(quiet, s.cursor.nextTxID()-1)
+
+		waitCtx, cancel := context.WithTimeout(ctx, keepAliveInterval)
+		err = s.nn.AwaitEdits(waitCtx, s.cursor.nextTxID()-1)
 		cancel()
 		if ctx.Err() != nil {
 			return
@@ -221,10 +236,12 @@ func (s *eventStream) flush() error {
 	if s.out.Len() == 0 {
 		return nil
 	}
-	if err := s.ctl.SetWriteDeadline(time.Now().Add(streamWriteTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+	err := s.ctl.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
+	if err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
-	_, err := s.out.WriteTo(s.w)
+
+	_, err = s.out.WriteTo(s.w)
 	if err == nil {
 		err = s.ctl.Flush()
 	}
@@ -232,23 +249,29 @@ func (s *eventStream) flush() error {
 }
 
 func (s *eventStream) writeEvents(list *protocol.EventList) {
+	// Tell the client about transactions that are no longer available.
 	if from := s.cursor.nextTxID(); list.First > from {
-		s.writeServerSentEvent(streamCursor{list.First - 1, -1}, "missing", map[string]dfs.TxID{"from": from, "to": list.First - 1})
-		s.cursor = streamCursor{list.First - 1, -1}
+		endOfGap := streamCursor{list.First - 1, -1}
+		s.writeServerSentEvent(endOfGap, "missing", map[string]dfs.TxID{"from": from, "to": list.First - 1})
+		s.cursor = endOfGap
 	}
-	for _, b := range list.Batches {
-		for i := range b.Events {
-			e := &b.Events[i]
-			if b.TxID == s.cursor.tx && i < s.cursor.done || !s.matchesPathFilter(e.Path) && !s.matchesPathFilter(e.Dst) {
+
+	for _, batch := range list.Batches {
+		for i := range batch.Events {
+			event := &batch.Events[i]
+			wasSent := batch.TxID == s.cursor.tx && i < s.cursor.done
+			if wasSent || (!s.matchesPathFilter(event.Path) && !s.matchesPathFilter(event.Dst)) {
 				continue
 			}
-			id := streamCursor{b.TxID, i + 1}
-			if i+1 == len(b.Events) {
+
+			id := streamCursor{batch.TxID, i + 1}
+			if i+1 == len(batch.Events) {
 				id.done = -1
 			}
-			s.writeServerSentEvent(id, "change", newEventJSON(b.TxID, e))
+			s.writeServerSentEvent(id, "change", newEventJSON(batch.TxID, event))
 		}
 	}
+
 	s.cursor = streamCursor{list.Last, -1}
 }
 

@@ -28,11 +28,11 @@ import (
 
 // jmxBeanBuilder holds the NameNode statistics from which one /jmx response is built.
 type jmxBeanBuilder struct {
-	s             *Server
-	n             namespace.Counts
-	b             blockmanager.Stats
-	j             journal.Stats
-	m             web.MetricValues
+	server        *Server
+	counts        namespace.Counts
+	stats         blockmanager.Stats
+	journal       journal.Stats
+	metrics       web.MetricValues
 	live, dead    []dfs.DataNodeInfo
 	now           time.Time
 	maxObjects    int64            // maximum number of namespace objects; 0 means no limit
@@ -43,44 +43,41 @@ const fsNamesystemClass = "org.apache.hadoop.hdfs.server.namenode.FSNamesystem"
 
 // newJMXBeanProvider returns the function that builds the beans for each /jmx request.
 func (s *Server) newJMXBeanProvider(cfg *Config) func() []web.Bean {
-	begun, process := s.nn.NamespaceCounts(), &web.JVMMetrics{Service: "NameNode", Started: s.nn.StartTime()}
+	initialCounts := s.nn.NamespaceCounts()
+	process := &web.JVMMetrics{Service: "NameNode", Started: s.nn.StartTime()}
 	return func() []web.Bean {
-		f := &jmxBeanBuilder{
-			s:             s,
-			n:             s.nn.NamespaceCounts(),
-			b:             s.nn.BlockStats(),
-			j:             s.nn.JournalStats(),
-			m:             web.GatherMetrics(cfg.Registry),
+		builder := &jmxBeanBuilder{
+			server:        s,
+			counts:        s.nn.NamespaceCounts(),
+			stats:         s.nn.BlockStats(),
+			journal:       s.nn.JournalStats(),
+			metrics:       web.GatherMetrics(cfg.Registry),
 			live:          s.nn.Datanodes(dfs.ReportLive),
 			dead:          s.nn.Datanodes(dfs.ReportDead),
 			now:           time.Now(),
 			maxObjects:    cfg.NameNode.Files.Guards.MaxObjects,
-			initialCounts: begun,
+			initialCounts: initialCounts,
 		}
-		return append(f.buildBeans(), process.Beans(f.m, hostname())...)
+		return append(builder.buildBeans(), process.Beans(builder.metrics, hostname())...)
 	}
 }
 
 func (bb *jmxBeanBuilder) buildBeans() []web.Bean {
-	s := bb.s
-	list := s.raftGroupJMXBean()
+	s := bb.server
+	beans := s.raftGroupJMXBean()
 	add := func(name, class string, groups ...[]web.Attr) {
-		b := web.Bean{Name: "Hadoop:service=NameNode,name=" + name, Type: class}
-		for _, g := range groups {
-			b.Attrs = append(b.Attrs, g...)
+		bean := web.Bean{Name: "Hadoop:service=NameNode,name=" + name, Type: class}
+		for _, group := range groups {
+			bean.Attrs = append(bean.Attrs, group...)
 		}
-		list = append(list, b)
+		beans = append(beans, bean)
 	}
-	add("FSNamesystemState", fsNamesystemClass, bb.sharedNamesystemAttrs(), bb.datanodeCountAttrs(), bb.namesystemStateAttrs())
-	add(
-		"FSNamesystem",
-		"FSNamesystem",
-		bb.sharedNamesystemAttrs(),
-		bb.datanodeCountAttrs(),
-		bb.replicatedBlockAttrs(),
-		bb.ecBlockGroupAttrs(),
-		bb.namesystemAttrs(),
-	)
+
+	add("FSNamesystemState", fsNamesystemClass,
+		bb.sharedNamesystemAttrs(), bb.datanodeCountAttrs(), bb.namesystemStateAttrs())
+	add("FSNamesystem", "FSNamesystem",
+		bb.sharedNamesystemAttrs(), bb.datanodeCountAttrs(), bb.replicatedBlockAttrs(),
+		bb.ecBlockGroupAttrs(), bb.namesystemAttrs())
 	add("NameNodeInfo", fsNamesystemClass, bb.nameNodeInfoAttrs(), bb.capacityAttrs())
 	add("NameNodeStatus", "org.apache.hadoop.hdfs.server.namenode.NameNode", bb.nameNodeStatusAttrs())
 	add("NameNodeActivity", "NameNodeActivity", bb.nameNodeActivityAttrs())
@@ -89,36 +86,23 @@ func (bb *jmxBeanBuilder) buildBeans() []web.Bean {
 	add("BlockStats", "org.apache.hadoop.hdfs.server.blockmanagement.BlockManager", bb.storageTypeAttrs())
 	add("SnapshotInfo", "org.apache.hadoop.hdfs.server.namenode.snapshot.SnapshotManager", bb.snapshotAttrs())
 	add("StartupProgress", "StartupProgress", bb.startupProgressAttrs())
-	add(
-		"RetryCache.NameNodeRetryCache",
-		"RetryCache.NameNodeRetryCache",
-		web.BeanAttrs(
-			"tag.Context",
-			"rpc",
-			"tag.Hostname",
-			hostname(),
-			"CacheHit",
-			s.nn.RetryCacheHits(),
-			"CacheCleared",
-			bb.n.RetriesCached-bb.n.Retries,
-			"CacheUpdated",
-			bb.n.RetriesCached,
-		),
-	)
+	add("RetryCache.NameNodeRetryCache", "RetryCache.NameNodeRetryCache", web.BeanAttrs(
+		"tag.Context", "rpc",
+		"tag.Hostname", hostname(),
+		"CacheHit", s.nn.RetryCacheHits(),
+		"CacheCleared", bb.counts.RetriesCached-bb.counts.Retries,
+		"CacheUpdated", bb.counts.RetriesCached,
+	))
 	add("ParityGroups", "redoubt.ParityGroups", bb.parityGroupBeanAttrs())
+
 	_, port, _ := net.SplitHostPort(s.rpcAddr.String()) // a listener's address always has a port
 	add("RpcDetailedActivityForPort"+port, "RpcDetailedActivityForPort"+port, bb.rpcDetailAttrs(port))
-	return append(
-		list,
-		node.NewRPCActivityJMXBean(
-			"NameNode",
-			hostname(),
-			port,
-			s.rpc,
-			node.CallStats{Completed: bb.m.SumSeriesInt(rpcSeconds), Failed: bb.m.SumSeriesInt(rpcFailures),
-				MeanLatency: time.Duration(bb.m.MeanMillis(rpcSeconds) * float64(time.Millisecond))},
-		),
-	)
+	calls := node.CallStats{
+		Completed:   bb.metrics.SumSeriesInt(rpcSeconds),
+		Failed:      bb.metrics.SumSeriesInt(rpcFailures),
+		MeanLatency: time.Duration(bb.metrics.MeanMillis(rpcSeconds) * float64(time.Millisecond)),
+	}
+	return append(beans, node.NewRPCActivityJMXBean("NameNode", hostname(), port, s.rpc, calls))
 }
 
 func countDatanodesInAdminState(nodes []dfs.DataNodeInfo, state dfs.AdminState) (n int) {
@@ -132,172 +116,111 @@ func countDatanodesInAdminState(nodes []dfs.DataNodeInfo, state dfs.AdminState) 
 
 func (bb *jmxBeanBuilder) datanodeCountAttrs() []web.Attr {
 	return web.BeanAttrs(
-		"NumLiveDataNodes",
-		len(bb.live),
-		"NumDeadDataNodes",
-		len(bb.dead),
-		"NumDecomLiveDataNodes",
-		countDatanodesInAdminState(bb.live, dfs.AdminDecommissioned),
-		"NumDecomDeadDataNodes",
-		countDatanodesInAdminState(bb.dead, dfs.AdminDecommissioned),
-		"NumInServiceLiveDataNodes",
-		countDatanodesInAdminState(bb.live, dfs.AdminNormal),
-		"NumDecommissioningDataNodes",
-		bb.b.Nodes.Decommissioning,
-		"NumInMaintenanceLiveDataNodes",
-		countDatanodesInAdminState(bb.live, dfs.AdminInMaintenance),
-		"NumInMaintenanceDeadDataNodes",
-		countDatanodesInAdminState(bb.dead, dfs.AdminInMaintenance),
-		"NumEnteringMaintenanceDataNodes",
-		bb.b.Nodes.EnteringMaintenance,
-		"VolumeFailuresTotal",
-		bb.b.Nodes.FailedVolumes,
-		"NumStaleStorages",
-		bb.b.Nodes.ReportsPending,
-		"EstimatedCapacityLostTotal",
-		bb.b.Nodes.Lost,
+		"NumLiveDataNodes", len(bb.live),
+		"NumDeadDataNodes", len(bb.dead),
+		"NumDecomLiveDataNodes", countDatanodesInAdminState(bb.live, dfs.AdminDecommissioned),
+		"NumDecomDeadDataNodes", countDatanodesInAdminState(bb.dead, dfs.AdminDecommissioned),
+		"NumInServiceLiveDataNodes", countDatanodesInAdminState(bb.live, dfs.AdminNormal),
+		"NumDecommissioningDataNodes", bb.stats.Nodes.Decommissioning,
+		"NumInMaintenanceLiveDataNodes", countDatanodesInAdminState(bb.live, dfs.AdminInMaintenance),
+		"NumInMaintenanceDeadDataNodes", countDatanodesInAdminState(bb.dead, dfs.AdminInMaintenance),
+		"NumEnteringMaintenanceDataNodes", bb.stats.Nodes.EnteringMaintenance,
+		"VolumeFailuresTotal", bb.stats.Nodes.FailedVolumes,
+		"NumStaleStorages", bb.stats.Nodes.ReportsPending,
+		"EstimatedCapacityLostTotal", bb.stats.Nodes.Lost,
 	)
 }
 
 // sharedNamesystemAttrs returns the JMX attributes common to the FSNamesystem and FSNamesystemState
 // beans.
 func (bb *jmxBeanBuilder) sharedNamesystemAttrs() []web.Attr {
-	zones, _ := bb.s.nn.EncryptionZoneStats()
-	b := &bb.b.Blocks
+	zones, _ := bb.server.nn.EncryptionZoneStats()
+	blocks := &bb.stats.Blocks
 	return web.BeanAttrs(
-		"BlocksTotal",
-		bb.n.Blocks,
-		"FilesTotal",
-		bb.n.Files+bb.n.Directories,
-		"TotalLoad",
-		bb.b.Xceivers,
-		"CapacityTotal",
-		bb.b.Capacity,
-		"CapacityUsed",
-		bb.b.Used,
-		"CapacityRemaining",
-		bb.b.Remaining,
-		"ProvidedCapacityTotal",
-		0,
-		"PendingReplicationBlocks",
-		b.PendingRepair,
-		"PendingReconstructionBlocks",
-		b.PendingRepair,
-		"ScheduledReplicationBlocks",
-		b.PendingRepair,
-		"UnderReplicatedBlocks",
-		b.LowRedundancy,
-		"LowRedundancyBlocks",
-		b.LowRedundancy,
-		"PendingDeletionBlocks",
-		b.PendingDeletion,
-		"NumEncryptionZones",
-		zones,
-		"CurrentTokensCount",
-		bb.s.nn.DelegationTokenManager().TokenCount(),
-		"PendingSPSPaths",
-		bb.b.Moves.Waiting,
-		"TotalSyncCount",
-		bb.j.Batches,
+		"BlocksTotal", bb.counts.Blocks,
+		"FilesTotal", bb.counts.Files+bb.counts.Directories,
+		"TotalLoad", bb.stats.Xceivers,
+		"CapacityTotal", bb.stats.Capacity,
+		"CapacityUsed", bb.stats.Used,
+		"CapacityRemaining", bb.stats.Remaining,
+		"ProvidedCapacityTotal", 0,
+		"PendingReplicationBlocks", blocks.PendingRepair,
+		"PendingReconstructionBlocks", blocks.PendingRepair,
+		"ScheduledReplicationBlocks", blocks.PendingRepair,
+		"UnderReplicatedBlocks", blocks.LowRedundancy,
+		"LowRedundancyBlocks", blocks.LowRedundancy,
+		"PendingDeletionBlocks", blocks.PendingDeletion,
+		"NumEncryptionZones", zones,
+		"CurrentTokensCount", bb.server.nn.DelegationTokenManager().TokenCount(),
+		"PendingSPSPaths", bb.stats.Moves.Waiting,
+		"TotalSyncCount", bb.journal.Batches,
 	)
 }
 
 // namesystemStateAttrs returns the attributes specific to the FSNamesystemState bean.
 func (bb *jmxBeanBuilder) namesystemStateAttrs() []web.Attr {
 	state := "Operational"
-	if bb.s.nn.SafeModeText() != "" {
+	if bb.server.nn.SafeModeText() != "" {
 		state = "safeMode"
 	}
-	snapshots := fmt.Sprintf(`{"SnapshottableDirectories":%d,"Snapshots":%d}`, bb.n.SnapshottableDirs, bb.n.Snapshots)
+	snapshots := fmt.Sprintf(`{"SnapshottableDirectories":%d,"Snapshots":%d}`,
+		bb.counts.SnapshottableDirs, bb.counts.Snapshots)
 	top := web.JSONString(struct {
 		At      string            `json:"timestamp"`
 		Windows []audit.TopWindow `json:"windows"`
-	}{bb.now.Format("2006-01-02T15:04:05-0700"), bb.s.nn.TopOperations()})
+	}{bb.now.Format("2006-01-02T15:04:05-0700"), bb.server.nn.TopOperations()})
+
 	return web.BeanAttrs(
-		"FSState",
-		state,
-		"NumStaleDataNodes",
-		bb.b.Nodes.Stale,
-		"SnapshotStats",
-		snapshots,
-		"TopUserOpCounts",
-		top,
-		"TotalSyncTimes",
-		bb.totalEditLogSyncTime(),
-		"MaxObjects",
-		bb.maxObjects,
-		"FsLockQueueLength",
-		bb.j.Waiting,
-		"BlockDeletionStartTime",
-		bb.s.nn.BlockDeletionStart().UnixMilli(),
+		"FSState", state,
+		"NumStaleDataNodes", bb.stats.Nodes.Stale,
+		"SnapshotStats", snapshots,
+		"TopUserOpCounts", top,
+		"TotalSyncTimes", bb.totalEditLogSyncTime(),
+		"MaxObjects", bb.maxObjects,
+		"FsLockQueueLength", bb.journal.Waiting,
+		"BlockDeletionStartTime", bb.server.nn.BlockDeletionStart().UnixMilli(),
 	)
 }
 
 func (bb *jmxBeanBuilder) totalEditLogSyncTime() string {
-	return fmt.Sprintf("%d ", bb.j.SyncTime.Sum.Milliseconds())
+	return fmt.Sprintf("%d ", bb.journal.SyncTime.Sum.Milliseconds())
 }
 
 func bytesToGiB(n int64) float64 { return float64(n) / (1 << 30) }
 
 // namesystemAttrs returns the attributes specific to the FSNamesystem bean.
 func (bb *jmxBeanBuilder) namesystemAttrs() []web.Attr {
-	b, at := &bb.b.Blocks, bb.j.Checkpoint
-	return append(
-		web.BeanAttrs(
-			"tag.Context",
-			"dfs",
-			"tag.EnabledEcPolicies",
-			bb.s.nn.EnabledECPolicyNames(),
-			"tag.TotalSyncTimes",
-			bb.totalEditLogSyncTime(),
-			"tag.HAState",
-			haStateName(bb.s.nn.State()),
-			"tag.Hostname",
-			hostname(),
-			"MissingBlocks",
-			b.Missing,
-			"MissingReplOneBlocks",
-			b.MissingReplOne,
-			"CorruptBlocks",
-			b.Corrupt,
-			"ExcessBlocks",
-			b.Excess,
-			"CapacityTotalGB",
-			bytesToGiB(bb.b.Capacity),
-			"CapacityUsedGB",
-			bytesToGiB(bb.b.Used),
-			"CapacityRemainingGB",
-			bytesToGiB(bb.b.Remaining),
-			"CapacityUsedNonDFS",
-			bb.b.NonDFSUsed,
-			"StaleDataNodes",
-			bb.b.Nodes.Stale,
-			"SnapshottableDirectories",
-			bb.n.SnapshottableDirs,
-			"Snapshots",
-			bb.n.Snapshots,
-			"NumFilesUnderConstruction",
-			bb.n.OpenFiles,
-			"NumActiveClients",
-			bb.n.Leases,
-			"LastWrittenTransactionId",
-			bb.j.LastTx,
-			"LastCheckpointTime",
-			at.At.UnixMilli(),
-			"TransactionsSinceLastCheckpoint",
-			bb.j.LastTx-at.TxID,
-			"TransactionsSinceLastLogRoll",
-			bb.j.LastTx+1-bb.j.Segment,
-			"ExpiredHeartbeats",
-			bb.b.Nodes.Expired,
-			"NumTimedOutPendingReconstructions",
-			b.Timeouts,
-			"BlockCapacity",
-			b.Capacity,
-			"LockQueueLength",
-			bb.j.Waiting,
-		),
-		web.ZeroBeanAttrs("MillisSinceLastLoadedEdits PendingDataNodeMessageCount PostponedMisreplicatedBlocks")...)
+	blocks, checkpoint := &bb.stats.Blocks, bb.journal.Checkpoint
+	attrs := web.BeanAttrs(
+		"tag.Context", "dfs",
+		"tag.EnabledEcPolicies", bb.server.nn.EnabledECPolicyNames(),
+		"tag.TotalSyncTimes", bb.totalEditLogSyncTime(),
+		"tag.HAState", haStateName(bb.server.nn.State()),
+		"tag.Hostname", hostname(),
+		"MissingBlocks", blocks.Missing,
+		"MissingReplOneBlocks", blocks.MissingReplOne,
+		"CorruptBlocks", blocks.Corrupt,
+		"ExcessBlocks", blocks.Excess,
+		"CapacityTotalGB", bytesToGiB(bb.stats.Capacity),
+		"CapacityUsedGB", bytesToGiB(bb.stats.Used),
+		"CapacityRemainingGB", bytesToGiB(bb.stats.Remaining),
+		"CapacityUsedNonDFS", bb.stats.NonDFSUsed,
+		"StaleDataNodes", bb.stats.Nodes.Stale,
+		"SnapshottableDirectories", bb.counts.SnapshottableDirs,
+		"Snapshots", bb.counts.Snapshots,
+		"NumFilesUnderConstruction", bb.counts.OpenFiles,
+		"NumActiveClients", bb.counts.Leases,
+		"LastWrittenTransactionId", bb.journal.LastTx,
+		"LastCheckpointTime", checkpoint.At.UnixMilli(),
+		"TransactionsSinceLastCheckpoint", bb.journal.LastTx-checkpoint.TxID,
+		"TransactionsSinceLastLogRoll", bb.journal.LastTx+1-bb.journal.Segment,
+		"ExpiredHeartbeats", bb.stats.Nodes.Expired,
+		"NumTimedOutPendingReconstructions", blocks.Timeouts,
+		"BlockCapacity", blocks.Capacity,
+		"LockQueueLength", bb.journal.Waiting,
+	)
+	return append(attrs, web.ZeroBeanAttrs(
+		"MillisSinceLastLoadedEdits PendingDataNodeMessageCount PostponedMisreplicatedBlocks")...)
 }
 
 // advertisedAddr returns the client RPC address, with the host name in place of a wildcard.
@@ -316,46 +239,30 @@ func hostname() string {
 
 // replicatedBlockAttrs returns the JMX attributes that count replicated, not erasure-coded, blocks.
 func (bb *jmxBeanBuilder) replicatedBlockAttrs() []web.Attr {
-	b, g := &bb.b.Blocks, &bb.b.Stripes
+	blocks, striped := &bb.stats.Blocks, &bb.stats.Stripes
 	return web.BeanAttrs(
-		"LowRedundancyReplicatedBlocks",
-		b.LowRedundancy-g.Low,
-		"CorruptReplicatedBlocks",
-		b.Corrupt-g.Corrupt,
-		"MissingReplicatedBlocks",
-		b.Missing-g.Missing,
-		"MissingReplicationOneBlocks",
-		b.MissingReplOne,
-		"HighestPriorityLowRedundancyReplicatedBlocks",
-		b.ByPriority[planner.PriorityHighest]-g.Highest,
-		"BytesInFutureReplicatedBlocks",
-		b.FutureBytes-g.FutureBytes,
-		"PendingDeletionReplicatedBlocks",
-		b.PendingDeletion-g.PendingDeletion,
-		"TotalReplicatedBlocks",
-		max(0, bb.n.Blocks-bb.b.Groups),
+		"LowRedundancyReplicatedBlocks", blocks.LowRedundancy-striped.Low,
+		"CorruptReplicatedBlocks", blocks.Corrupt-striped.Corrupt,
+		"MissingReplicatedBlocks", blocks.Missing-striped.Missing,
+		"MissingReplicationOneBlocks", blocks.MissingReplOne,
+		"HighestPriorityLowRedundancyReplicatedBlocks", blocks.ByPriority[planner.PriorityHighest]-striped.Highest,
+		"BytesInFutureReplicatedBlocks", blocks.FutureBytes-striped.FutureBytes,
+		"PendingDeletionReplicatedBlocks", blocks.PendingDeletion-striped.PendingDeletion,
+		"TotalReplicatedBlocks", max(0, bb.counts.Blocks-bb.stats.Groups),
 	)
 }
 
 func (bb *jmxBeanBuilder) ecBlockGroupAttrs() []web.Attr {
-	g := &bb.b.Stripes
+	striped := &bb.stats.Stripes
 	return web.BeanAttrs(
-		"LowRedundancyECBlockGroups",
-		g.Low,
-		"CorruptECBlockGroups",
-		g.Corrupt,
-		"MissingECBlockGroups",
-		g.Missing,
-		"HighestPriorityLowRedundancyECBlocks",
-		g.Highest,
-		"BytesInFutureECBlockGroups",
-		g.FutureBytes,
-		"PendingDeletionECBlocks",
-		g.PendingDeletion,
-		"TotalECBlockGroups",
-		bb.b.Groups,
-		"EnabledEcPolicies",
-		bb.s.nn.EnabledECPolicyNames(),
+		"LowRedundancyECBlockGroups", striped.Low,
+		"CorruptECBlockGroups", striped.Corrupt,
+		"MissingECBlockGroups", striped.Missing,
+		"HighestPriorityLowRedundancyECBlocks", striped.Highest,
+		"BytesInFutureECBlockGroups", striped.FutureBytes,
+		"PendingDeletionECBlocks", striped.PendingDeletion,
+		"TotalECBlockGroups", bb.stats.Groups,
+		"EnabledEcPolicies", bb.server.nn.EnabledECPolicyNames(),
 	)
 }
 
@@ -363,14 +270,31 @@ func percentOf(part, total int64) float32 { return 100 * float32(part) / float32
 
 // capacityAttrs returns the capacity attributes of the NameNodeInfo bean.
 func (bb *jmxBeanBuilder) capacityAttrs() []web.Attr {
-	b := &bb.b
+	stats := &bb.stats
 	used := func(n *dfs.DataNodeInfo) float64 { return float64(percentOf(n.Used, n.Capacity)) }
-	low, high, median, spread := datanodeUsageStats(bb.live, used)
-	p := func(v float64) string { return fmt.Sprintf("%.2f%%", v) }
-	return web.BeanAttrs("Total", b.Capacity, "Used", b.Used, "Free", b.Remaining, "NonDfsUsedSpace", b.NonDFSUsed, "ProvidedCapacity", 0,
-		"PercentUsed", percentOf(b.Used, b.Capacity), "PercentRemaining", percentOf(b.Remaining, b.Capacity),
-		"BlockPoolUsedSpace", b.PoolUsed, "PercentBlockPoolUsed", percentOf(b.PoolUsed, b.Capacity), "CacheCapacity", 0, "CacheUsed", 0,
-		"NodeUsage", web.JSONString(map[string]any{"nodeUsage": map[string]string{"min": p(low), "median": p(median), "max": p(high), "stdDev": p(spread)}}))
+	low, high, median, stdDev := datanodeUsageStats(bb.live, used)
+	format := func(percent float64) string { return fmt.Sprintf("%.2f%%", percent) }
+	usage := map[string]string{
+		"min":    format(low),
+		"median": format(median),
+		"max":    format(high),
+		"stdDev": format(stdDev),
+	}
+
+	return web.BeanAttrs(
+		"Total", stats.Capacity,
+		"Used", stats.Used,
+		"Free", stats.Remaining,
+		"NonDfsUsedSpace", stats.NonDFSUsed,
+		"ProvidedCapacity", 0,
+		"PercentUsed", percentOf(stats.Used, stats.Capacity),
+		"PercentRemaining", percentOf(stats.Remaining, stats.Capacity),
+		"BlockPoolUsedSpace", stats.PoolUsed,
+		"PercentBlockPoolUsed", percentOf(stats.PoolUsed, stats.Capacity),
+		"CacheCapacity", 0,
+		"CacheUsed", 0,
+		"NodeUsage", web.JSONString(map[string]any{"nodeUsage": usage}),
+	)
 }
 
 // versionCount is the number of DataNodes that run a software version.
@@ -380,96 +304,80 @@ type versionCount struct {
 }
 
 func (bb *jmxBeanBuilder) nameNodeInfoAttrs() []web.Attr {
-	info := bb.s.nn.ClusterInfo()
-	s := bb.s
-	b := &bb.b.Blocks
+	s := bb.server
+	info := s.nn.ClusterInfo()
+	blocks := &bb.stats.Blocks
+
 	missing := s.nn.BlockHealthView().MissingBlocks(maxShownMissing)
-	files := []string{}
+	missingFiles := []string{}
 	for _, m := range missing {
-		files = append(files, m.Path)
+		missingFiles = append(missingFiles, m.Path)
 	}
+
 	versions := []versionCount{}
 	for i := range bb.live {
-		v := bb.live[i].SoftwareVersion
-		at := slices.IndexFunc(versions, func(c versionCount) bool { return c.Version == v })
+		release := bb.live[i].SoftwareVersion
+		at := slices.IndexFunc(versions, func(c versionCount) bool { return c.Version == release })
 		if at < 0 {
-			at, versions = len(versions), append(versions, versionCount{Version: v})
+			at = len(versions)
+			versions = append(versions, versionCount{Version: release})
 		}
 		versions[at].Nodes++
 	}
+
 	active, failed := map[string]string{}, map[string]string{}
-	for _, d := range bb.j.Dirs {
-		if d.Alive {
-			active[d.Dir] = "IMAGE_AND_EDITS"
+	for _, dir := range bb.journal.Dirs {
+		if dir.Alive {
+			active[dir.Dir] = "IMAGE_AND_EDITS"
 		} else {
-			failed[d.Dir] = "IMAGE_AND_EDITS"
+			failed[dir.Dir] = "IMAGE_AND_EDITS"
 		}
 	}
+
 	var upgrade any
 	if start := s.nn.UpgradeStartTime(); start != 0 {
-		upgrade = map[string]any{"blockPoolId": info.PoolID, "createdRollbackImages": true, "finalizeTime": 0, "startTime": start}
+		upgrade = map[string]any{
+			"blockPoolId":           info.PoolID,
+			"createdRollbackImages": true,
+			"finalizeTime":          0,
+			"startTime":             start,
+		}
 	}
+
+	txInfo := fmt.Sprintf(`{"LastAppliedOrWrittenTxId":"%d","MostRecentCheckpointTxId":"%d"}`,
+		bb.journal.LastTx, bb.journal.Checkpoint.TxID)
 	return web.BeanAttrs(
-		"JournalTransactionInfo",
-		fmt.Sprintf(`{"LastAppliedOrWrittenTxId":"%d","MostRecentCheckpointTxId":"%d"}`, bb.j.LastTx, bb.j.Checkpoint.TxID),
-		"NameDirStatuses",
-		web.JSONString(map[string]any{"active": active, "failed": failed}),
-		"Version",
-		namenode.SoftwareVersion,
-		"SoftwareVersion",
-		namenode.SoftwareVersion,
-		"CompileInfo",
-		version.String(),
-		"Safemode",
-		s.nn.SafeModeText(),
-		"ClusterId",
-		info.ClusterID,
-		"BlockPoolId",
-		info.PoolID,
-		"TotalBlocks",
-		bb.n.Blocks,
-		"TotalFiles",
-		bb.n.Files+bb.n.Directories,
-		"NumberOfMissingBlocks",
-		b.Missing,
-		"NumberOfMissingBlocksWithReplicationFactorOne",
-		b.MissingReplOne,
-		"NumberOfSnapshottableDirs",
-		bb.n.SnapshottableDirs,
+		"JournalTransactionInfo", txInfo,
+		"NameDirStatuses", web.JSONString(map[string]any{"active": active, "failed": failed}),
+		"Version", namenode.SoftwareVersion,
+		"SoftwareVersion", namenode.SoftwareVersion,
+		"CompileInfo", version.String(),
+		"Safemode", s.nn.SafeModeText(),
+		"ClusterId", info.ClusterID,
+		"BlockPoolId", info.PoolID,
+		"TotalBlocks", bb.counts.Blocks,
+		"TotalFiles", bb.counts.Files+bb.counts.Directories,
+		"NumberOfMissingBlocks", blocks.Missing,
+		"NumberOfMissingBlocksWithReplicationFactorOne", blocks.MissingReplOne,
+		"NumberOfSnapshottableDirs", bb.counts.SnapshottableDirs,
 		"HighestPriorityLowRedundancyReplicatedBlocks",
-		b.ByPriority[planner.PriorityHighest]-bb.b.Stripes.Highest,
-		"HighestPriorityLowRedundancyECBlocks",
-		bb.b.Stripes.Highest,
-		"CorruptFiles",
-		web.RestrictedValue{All: web.JSONString(files), Else: "[]"},
-		"CorruptFilesCount",
-		len(files),
-		"DistinctVersionCount",
-		len(versions),
-		"DistinctVersions",
-		versions,
-		"Threads",
-		runtime.NumGoroutine(),
-		"NNStartedTimeInMillis",
-		s.nn.StartTime().UnixMilli(),
-		"UpgradeFinalized",
-		true,
-		"RollingUpgradeStatus",
-		upgrade,
-		"FeatureLevel",
-		int64(s.nn.FeatureLevel()),
-		"LiveNodes",
-		web.JSONString(bb.liveNodes()),
-		"DeadNodes",
-		web.JSONString(bb.deadNodes()),
-		"DecomNodes",
-		web.JSONString(bb.nodesInAdminState(dfs.AdminDecommissioning)),
-		"EnteringMaintenanceNodes",
-		web.JSONString(bb.nodesInAdminState(dfs.AdminEnteringMaintenance)),
-		"BytesWithFutureGenerationStamps",
-		b.FutureBytes,
-		"Warnings",
-		s.nn.Warnings(),
+		blocks.ByPriority[planner.PriorityHighest]-bb.stats.Stripes.Highest,
+		"HighestPriorityLowRedundancyECBlocks", bb.stats.Stripes.Highest,
+		"CorruptFiles", web.RestrictedValue{All: web.JSONString(missingFiles), Else: "[]"},
+		"CorruptFilesCount", len(missingFiles),
+		"DistinctVersionCount", len(versions),
+		"DistinctVersions", versions,
+		"Threads", runtime.NumGoroutine(),
+		"NNStartedTimeInMillis", s.nn.StartTime().UnixMilli(),
+		"UpgradeFinalized", true,
+		"RollingUpgradeStatus", upgrade,
+		"FeatureLevel", int64(s.nn.FeatureLevel()),
+		"LiveNodes", web.JSONString(bb.liveNodes()),
+		"DeadNodes", web.JSONString(bb.deadNodes()),
+		"DecomNodes", web.JSONString(bb.nodesInAdminState(dfs.AdminDecommissioning)),
+		"EnteringMaintenanceNodes", web.JSONString(bb.nodesInAdminState(dfs.AdminEnteringMaintenance)),
+		"BytesWithFutureGenerationStamps", blocks.FutureBytes,
+		"Warnings", s.nn.Warnings(),
 	)
 }
 
@@ -481,8 +389,9 @@ func (bb *jmxBeanBuilder) nameNodeStatusAttrs() []web.Attr {
 	type disk struct {
 		ID string `json:"SlowDiskID"`
 	}
+
 	nodes, disks := []slow{}, []disk{}
-	for _, n := range bb.s.nn.SlowNodes() {
+	for _, n := range bb.server.nn.SlowNodes() {
 		if len(n.ReportedBy) > 0 {
 			nodes = append(nodes, slow{n.Node.TransferAddr(), n.ReportedBy})
 		}
@@ -490,69 +399,67 @@ func (bb *jmxBeanBuilder) nameNodeStatusAttrs() []web.Attr {
 			disks = append(disks, disk{n.Node.TransferAddr() + ":" + d})
 		}
 	}
+
 	return web.BeanAttrs(
-		"State",
-		haStateName(bb.s.nn.State()),
-		"NNRole",
-		"NameNode",
-		"HostAndPort",
-		bb.s.advertisedAddr(),
-		"SecurityEnabled",
-		bb.s.rpc.Auth != nil && bb.s.rpc.Auth.Acceptor != nil,
-		"LastHATransitionTime",
-		bb.s.nn.LastTransitionMillis(),
-		"BytesWithFutureGenerationStamps",
-		bb.b.Blocks.FutureBytes,
-		"SlowPeersReport",
-		web.JSONString(nodes),
-		"SlowDisksReport",
-		web.JSONString(disks),
+		"State", haStateName(bb.server.nn.State()),
+		"NNRole", "NameNode",
+		"HostAndPort", bb.server.advertisedAddr(),
+		"SecurityEnabled", bb.server.rpc.Auth != nil && bb.server.rpc.Auth.Acceptor != nil,
+		"LastHATransitionTime", bb.server.nn.LastTransitionMillis(),
+		"BytesWithFutureGenerationStamps", bb.stats.Blocks.FutureBytes,
+		"SlowPeersReport", web.JSONString(nodes),
+		"SlowDisksReport", web.JSONString(disks),
 	)
 }
 
 func (bb *jmxBeanBuilder) snapshotAttrs() []web.Attr {
 	dirs, snapshots := []map[string]any{}, []map[string]any{}
-	for _, d := range bb.s.nn.SnapshotSummary(maxShownSnapshots) {
-		mode, _ := strconv.Atoi(strconv.FormatUint(uint64(d.Status.Mode), 8)) // HDFS reports mode 0755 as the decimal number 755
-		dirs = append(dirs, map[string]any{"path": d.Path, "owner": d.Owner, "group": d.Status.Group, "permission": mode, "modificationTime": d.Status.ModTime,
-			"snapshotNumber": d.Count, "snapshotQuota": d.Quota})
-		for _, s := range d.Snapshots {
-			snapshots = append(
-				snapshots,
-				map[string]any{
-					"snapshotID":        s.ID,
-					"snapshotDirectory": strings.TrimSuffix(d.Path, "/") + "/.snapshot/" + s.Name,
-					"modificationTime":  s.MadeMs,
-					"status":            "ACTIVE",
-				},
-			)
+	for _, dir := range bb.server.nn.SnapshotSummary(maxShownSnapshots) {
+		// HDFS reports mode 0755 as the decimal number 755.
+		mode, _ := strconv.Atoi(strconv.FormatUint(uint64(dir.Status.Mode), 8))
+		dirs = append(dirs, map[string]any{
+			"path":             dir.Path,
+			"owner":            dir.Owner,
+			"group":            dir.Status.Group,
+			"permission":       mode,
+			"modificationTime": dir.Status.ModTime,
+			"snapshotNumber":   dir.Count,
+			"snapshotQuota":    dir.Quota,
+		})
+
+		for _, snapshot := range dir.Snapshots {
+			snapshots = append(snapshots, map[string]any{
+				"snapshotID":        snapshot.ID,
+				"snapshotDirectory": strings.TrimSuffix(dir.Path, "/") + "/.snapshot/" + snapshot.Name,
+				"modificationTime":  snapshot.MadeMs,
+				"status":            "ACTIVE",
+			})
 		}
 	}
+
 	return web.BeanAttrs(
-		"SnapshottableDirectories",
-		web.RestrictedValue{All: dirs, Else: dirs[:0]},
-		"Snapshots",
-		web.RestrictedValue{All: snapshots, Else: snapshots[:0]},
+		"SnapshottableDirectories", web.RestrictedValue{All: dirs, Else: dirs[:0]},
+		"Snapshots", web.RestrictedValue{All: snapshots, Else: snapshots[:0]},
 	)
 }
 
 func (bb *jmxBeanBuilder) startupProgressAttrs() []web.Attr {
-	phases := bb.s.nn.StartupPhases()
-	p := newStartupStatus(phases, bb.now)
-	attrs := web.BeanAttrs("tag.Context", "dfs", "tag.Hostname", hostname(), "ElapsedTime", p.Elapsed, "PercentComplete", p.Percent)
-	for i, x := range phases {
-		attrs = append(
-			attrs,
-			web.BeanAttrs(
-				x.Name+"Count",
-				x.Done,
-				x.Name+"ElapsedTime",
-				p.Phases[i].Elapsed,
-				x.Name+"Total",
-				x.Total,
-				x.Name+"PercentComplete",
-				p.Phases[i].Percent,
-			)...)
+	phases := bb.server.nn.StartupPhases()
+	status := newStartupStatus(phases, bb.now)
+	attrs := web.BeanAttrs(
+		"tag.Context", "dfs",
+		"tag.Hostname", hostname(),
+		"ElapsedTime", status.Elapsed,
+		"PercentComplete", status.Percent,
+	)
+
+	for i, phase := range phases {
+		attrs = append(attrs, web.BeanAttrs(
+			phase.Name+"Count", phase.Done,
+			phase.Name+"ElapsedTime", status.Phases[i].Elapsed,
+			phase.Name+"Total", phase.Total,
+			phase.Name+"PercentComplete", status.Phases[i].Percent,
+		)...)
 	}
 	return attrs
 }

@@ -32,14 +32,26 @@ var adminStateNames = map[dfs.AdminState]string{
 func (bb *jmxBeanBuilder) liveNodes() map[string]any {
 	out := map[string]any{}
 	for i := range bb.live {
-		d := &bb.live[i]
-		out[datanodeHostPort(d)] = map[string]any{
-			"infoAddr": fmt.Sprintf("%s:%d", d.IP, d.InfoPort), "infoSecureAddr": fmt.Sprintf("%s:%d", d.IP, d.SecurePort),
-			"xferaddr": d.TransferAddr(), "location": d.Location, "uuid": d.UUID,
-			"lastContact": bb.secondsSinceContact(d), "adminState": adminStateNames[d.Admin], "version": d.SoftwareVersion, "volfails": d.FailedVolumes,
-			"capacity": d.Capacity, "used": d.Used, "usedSpace": d.Used, "nonDfsUsedSpace": d.NonDFSUsed, "remaining": d.Remaining,
-			"blockPoolUsed": d.PoolUsed, "blockPoolUsedPercent": percentOf(d.PoolUsed, d.Capacity), "numBlocks": d.Blocks,
-			"lastBlockReport": max(0, bb.now.UnixMilli()/60_000-d.LastReport/60_000),
+		node := &bb.live[i]
+		out[datanodeHostPort(node)] = map[string]any{
+			"infoAddr":             fmt.Sprintf("%s:%d", node.IP, node.InfoPort),
+			"infoSecureAddr":       fmt.Sprintf("%s:%d", node.IP, node.SecurePort),
+			"xferaddr":             node.TransferAddr(),
+			"location":             node.Location,
+			"uuid":                 node.UUID,
+			"lastContact":          bb.secondsSinceContact(node),
+			"adminState":           adminStateNames[node.Admin],
+			"version":              node.SoftwareVersion,
+			"volfails":             node.FailedVolumes,
+			"capacity":             node.Capacity,
+			"used":                 node.Used,
+			"usedSpace":            node.Used,
+			"nonDfsUsedSpace":      node.NonDFSUsed,
+			"remaining":            node.Remaining,
+			"blockPoolUsed":        node.PoolUsed,
+			"blockPoolUsedPercent": percentOf(node.PoolUsed, node.Capacity),
+			"numBlocks":            node.Blocks,
+			"lastBlockReport":      max(0, bb.now.UnixMilli()/60_000-node.LastReport/60_000),
 		}
 	}
 	return out
@@ -48,9 +60,15 @@ func (bb *jmxBeanBuilder) liveNodes() map[string]any {
 func (bb *jmxBeanBuilder) deadNodes() map[string]any {
 	out := map[string]any{}
 	for i := range bb.dead {
-		d := &bb.dead[i]
-		out[datanodeHostPort(d)] = map[string]any{"lastContact": bb.secondsSinceContact(d), "decommissioned": d.Admin == dfs.AdminDecommissioned,
-			"adminState": adminStateNames[d.Admin], "xferaddr": d.TransferAddr(), "location": d.Location, "uuid": d.UUID}
+		node := &bb.dead[i]
+		out[datanodeHostPort(node)] = map[string]any{
+			"lastContact":    bb.secondsSinceContact(node),
+			"decommissioned": node.Admin == dfs.AdminDecommissioned,
+			"adminState":     adminStateNames[node.Admin],
+			"xferaddr":       node.TransferAddr(),
+			"location":       node.Location,
+			"uuid":           node.UUID,
+		}
 	}
 	return out
 }
@@ -60,30 +78,39 @@ func (bb *jmxBeanBuilder) nodesInAdminState(state dfs.AdminState) map[string]any
 	out := map[string]any{}
 	nodes := slices.Concat(bb.live, bb.dead)
 	for i := range nodes {
-		if d := &nodes[i]; d.Admin == state && d.UUID != "" { // without a UUID, it has not registered
-			out[datanodeHostPort(d)] = map[string]any{"xferaddr": d.TransferAddr(), "location": d.Location, "uuid": d.UUID}
+		node := &nodes[i]
+		if node.Admin == state && node.UUID != "" { // without a UUID, it has not registered
+			out[datanodeHostPort(node)] = map[string]any{
+				"xferaddr": node.TransferAddr(),
+				"location": node.Location,
+				"uuid":     node.UUID,
+			}
 		}
 	}
 	return out
 }
 
 // datanodeUsageStats returns the min, max, median and standard deviation of a per-DataNode metric.
-func datanodeUsageStats(nodes []dfs.DataNodeInfo, metric func(*dfs.DataNodeInfo) float64) (low, high, median, stdDev float64) {
+func datanodeUsageStats(
+	nodes []dfs.DataNodeInfo, metric func(*dfs.DataNodeInfo) float64,
+) (low, high, median, stdDev float64) {
 	if len(nodes) == 0 {
 		return 0, 0, 0, 0
 	}
-	var all []float64
+
+	var values []float64
 	sum := 0.0
 	for i := range nodes {
-		all = append(all, metric(&nodes[i]))
-		sum += all[i]
+		values = append(values, metric(&nodes[i]))
+		sum += values[i]
 	}
-	slices.Sort(all)
-	mean := sum / float64(len(all))
-	for _, v := range all {
+	slices.Sort(values)
+
+	mean := sum / float64(len(values))
+	for _, v := range values {
 		stdDev += (v - mean) * (v - mean)
 	}
-	return all[0], all[len(all)-1], all[len(all)/2], math.Sqrt(stdDev / float64(len(all)))
+	return values[0], values[len(values)-1], values[len(values)/2], math.Sqrt(stdDev / float64(len(values)))
 }
 
 // storageTypeAttrs returns the capacity and usage totals by storage type.
@@ -100,28 +127,32 @@ func (bb *jmxBeanBuilder) storageTypeAttrs() []web.Attr {
 		Key   string `json:"key"`
 		Value *stats `json:"value"`
 	}
-	all := []entry{}
-	for _, n := range bb.s.nn.StorageReports(dfs.ReportLive) {
+
+	entries := []entry{}
+	for _, report := range bb.server.nn.StorageReports(dfs.ReportLive) {
 		seen := map[string]bool{}
-		for _, v := range n.Storages {
-			name := v.Type.String()
-			i := slices.IndexFunc(all, func(e entry) bool { return e.Key == name })
+		for _, storage := range report.Storages {
+			name := storage.Type.String()
+			i := slices.IndexFunc(entries, func(e entry) bool { return e.Key == name })
 			if i < 0 {
-				i = len(all)
-				all = append(all, entry{name, new(stats)})
+				i = len(entries)
+				entries = append(entries, entry{name, new(stats)})
 			}
-			s := all[i].Value
-			s.Capacity += v.Capacity
-			s.Used += v.Used
-			s.NonDFS += v.NonDFS
-			s.Remaining, s.PoolUsed = s.Remaining+v.Remaining, s.PoolUsed+v.PoolUsed
-			if !seen[name] && n.Node.Admin == dfs.AdminNormal {
-				s.Nodes++
+
+			total := entries[i].Value
+			total.Capacity += storage.Capacity
+			total.Used += storage.Used
+			total.NonDFS += storage.NonDFS
+			total.Remaining += storage.Remaining
+			total.PoolUsed += storage.PoolUsed
+			if !seen[name] && report.Node.Admin == dfs.AdminNormal {
+				total.Nodes++
 			}
 			seen[name] = true
 		}
 	}
-	return web.BeanAttrs("StorageTypeStats", all)
+
+	return web.BeanAttrs("StorageTypeStats", entries)
 }
 
 const (
@@ -132,11 +163,12 @@ const (
 // rpcDetailAttrs returns the call count and mean time of each RPC method that was called.
 func (bb *jmxBeanBuilder) rpcDetailAttrs(port string) []web.Attr {
 	attrs := web.BeanAttrs("tag.port", port, "tag.Context", "rpcdetailed", "tag.Hostname", hostname())
-	for _, method := range bb.m.LabelValues(rpcSeconds, "method") {
+	for _, method := range bb.metrics.LabelValues(rpcSeconds, "method") {
 		name := strings.ToUpper(method[:1]) + method[1:]
-		attrs = append(
-			attrs,
-			web.BeanAttrs(name+"NumOps", bb.m.SumSeriesInt(rpcSeconds, "method", method), name+"AvgTime", bb.m.MeanMillis(rpcSeconds, "method", method))...)
+		attrs = append(attrs, web.BeanAttrs(
+			name+"NumOps", bb.metrics.SumSeriesInt(rpcSeconds, "method", method),
+			name+"AvgTime", bb.metrics.MeanMillis(rpcSeconds, "method", method),
+		)...)
 	}
 	return attrs
 }
@@ -145,13 +177,25 @@ func (bb *jmxBeanBuilder) rpcDetailAttrs(port string) []web.Attr {
 // that it counts.
 var rpcMethodsByJMXCounter = []struct{ name, calls string }{
 	{"CreateFileOps", "create commitSmallFile"},
-	{"FilesAppended", "append"}, {"GetBlockLocations", "getBlockLocations"}, {"FilesRenamed", "rename rename2"},
-	{"FilesTruncated", "truncate"}, {"GetListingOps", "getListing"}, {"DeleteFileOps", "delete"}, {"FileInfoOps", "getFileInfo getFileLinkInfo"},
+	{"FilesAppended", "append"},
+	{"GetBlockLocations", "getBlockLocations"},
+	{"FilesRenamed", "rename rename2"},
+	{"FilesTruncated", "truncate"},
+	{"GetListingOps", "getListing"},
+	{"DeleteFileOps", "delete"},
+	{"FileInfoOps", "getFileInfo getFileLinkInfo"},
 	{"AddBlockOps", "addBlock commitSmallFile"},
-	{"GetAdditionalDatanodeOps", "getAdditionalDatanode"}, {"CreateSymlinkOps", "createSymlink"}, {"GetLinkTargetOps", "getLinkTarget"},
-	{"AllowSnapshotOps", "allowSnapshot"}, {"DisallowSnapshotOps", "disallowSnapshot"}, {"CreateSnapshotOps", "createSnapshot"},
-	{"DeleteSnapshotOps", "deleteSnapshot"}, {"RenameSnapshotOps", "renameSnapshot"}, {"ListSnapshottableDirOps", "getSnapshottableDirListing"},
-	{"ListSnapshotOps", "getSnapshotListing"}, {"SnapshotDiffReportOps", "getSnapshotDiffReport getSnapshotDiffReportListing"},
+	{"GetAdditionalDatanodeOps", "getAdditionalDatanode"},
+	{"CreateSymlinkOps", "createSymlink"},
+	{"GetLinkTargetOps", "getLinkTarget"},
+	{"AllowSnapshotOps", "allowSnapshot"},
+	{"DisallowSnapshotOps", "disallowSnapshot"},
+	{"CreateSnapshotOps", "createSnapshot"},
+	{"DeleteSnapshotOps", "deleteSnapshot"},
+	{"RenameSnapshotOps", "renameSnapshot"},
+	{"ListSnapshottableDirOps", "getSnapshottableDirListing"},
+	{"ListSnapshotOps", "getSnapshotListing"},
+	{"SnapshotDiffReportOps", "getSnapshotDiffReport getSnapshotDiffReportListing"},
 	{"BlockReceivedAndDeletedOps", "blockReceived blockReceivedAndDeleted"},
 }
 
@@ -159,100 +203,80 @@ func (bb *jmxBeanBuilder) nameNodeActivityAttrs() []web.Attr {
 	attrs := web.BeanAttrs("tag.Context", "dfs", "tag.ProcessName", "NameNode", "tag.Hostname", hostname())
 	total := int64(0)
 	for _, op := range rpcMethodsByJMXCounter {
-		n := int64(0)
+		count := int64(0)
 		for call := range strings.FieldsSeq(op.calls) {
-			n += bb.m.SumSeriesInt(rpcSeconds, "method", call)
+			count += bb.metrics.SumSeriesInt(rpcSeconds, "method", call)
 		}
-		total += n
-		attrs = append(attrs, web.Attr{Name: op.name, Value: n})
+		total += count
+		attrs = append(attrs, web.Attr{Name: op.name, Value: count})
 	}
-	mean := func(sum float64, n uint64) float64 { return 1000 * sum / float64(max(n, 1)) }
-	phases := bb.s.nn.StartupPhases()
-	took := func(i int) int64 { return phases[i].Ended.Sub(phases[i].Began).Milliseconds() }
-	attrs = append(
-		attrs,
-		web.BeanAttrs(
-			"TotalFileOps",
-			total,
-			"TransactionsNumOps",
-			bb.j.Txns,
-			"TransactionsAvgTime",
-			bb.m.MeanMillis("redoubt_namenode_commit_seconds"),
-			"SyncsNumOps",
-			bb.j.Batches,
-			"SyncsAvgTime",
-			mean(bb.j.SyncTime.Sum.Seconds(), bb.j.Batches),
-			"TransactionsBatchedInSync",
-			bb.j.Txns-bb.j.Batches,
-			"FsImageLoadTime",
-			took(0),
-			"FilesInGetListingOps",
-			bb.s.nn.ListedEntryCount(),
-			"SuccessfulReReplications",
-			bb.b.Blocks.Copied,
-			"TimeoutReReplications",
-			bb.b.Blocks.Timeouts,
-			"PendingDeleteBlocksCount",
-			bb.b.Blocks.PendingDeletion,
-			"PendingEditsCount",
-			bb.j.Waiting,
-		)...)
-	attrs = append(append(attrs, bb.createdAndDeletedFileCountAttrs()...), web.ZeroBeanAttrs(unsupportedActivityAttrs)...)
+
+	meanMillis := func(sum float64, n uint64) float64 { return 1000 * sum / float64(max(n, 1)) }
+	phases := bb.server.nn.StartupPhases()
+	phaseMillis := func(i int) int64 { return phases[i].Ended.Sub(phases[i].Began).Milliseconds() }
+	attrs = append(attrs, web.BeanAttrs(
+		"TotalFileOps", total,
+		"TransactionsNumOps", bb.journal.Txns,
+		"TransactionsAvgTime", bb.metrics.MeanMillis("redoubt_namenode_commit_seconds"),
+		"SyncsNumOps", bb.journal.Batches,
+		"SyncsAvgTime", meanMillis(bb.journal.SyncTime.Sum.Seconds(), bb.journal.Batches),
+		"TransactionsBatchedInSync", bb.journal.Txns-bb.journal.Batches,
+		"FsImageLoadTime", phaseMillis(0),
+		"FilesInGetListingOps", bb.server.nn.ListedEntryCount(),
+		"SuccessfulReReplications", bb.stats.Blocks.Copied,
+		"TimeoutReReplications", bb.stats.Blocks.Timeouts,
+		"PendingDeleteBlocksCount", bb.stats.Blocks.PendingDeletion,
+		"PendingEditsCount", bb.journal.Waiting,
+	)...)
+
+	attrs = append(attrs, bb.createdAndDeletedFileCountAttrs()...)
+	attrs = append(attrs, web.ZeroBeanAttrs(unsupportedActivityAttrs)...)
 	if !phases[len(phases)-1].Ended.IsZero() {
-		attrs = append(attrs, web.Attr{Name: "SafeModeTime", Value: took(len(phases) - 1)})
+		attrs = append(attrs, web.Attr{Name: "SafeModeTime", Value: phaseMillis(len(phases) - 1)})
 	}
 	return attrs
 }
 
 // unsupportedActivityAttrs are always zero, because they measure parts of HDFS that Redoubt lacks:
 // block report queues, caching, EDEK generation, edit log tailing and image transfer.
-const unsupportedActivityAttrs = `BlockOpsBatched BlockOpsQueued DeleteBlocksQueued CacheReportNumOps CacheReportAvgTime GenerateEDEKTimeNumOps GenerateEDEKTimeAvgTime
-	WarmUpEDEKTimeNumOps WarmUpEDEKTimeAvgTime GetAliasMapNumOps GetAliasMapAvgTime GetEditNumOps GetEditAvgTime PutImageNumOps PutImageAvgTime
-	EditLogFetchTimeNumOps EditLogFetchTimeAvgTime EditLogTailIntervalNumOps EditLogTailIntervalAvgTime EditLogTailTimeNumOps EditLogTailTimeAvgTime
+const unsupportedActivityAttrs = `BlockOpsBatched BlockOpsQueued DeleteBlocksQueued
+	CacheReportNumOps CacheReportAvgTime
+	GenerateEDEKTimeNumOps GenerateEDEKTimeAvgTime
+	WarmUpEDEKTimeNumOps WarmUpEDEKTimeAvgTime
+	GetAliasMapNumOps GetAliasMapAvgTime
+	GetEditNumOps GetEditAvgTime
+	PutImageNumOps PutImageAvgTime
+	EditLogFetchTimeNumOps EditLogFetchTimeAvgTime
+	EditLogTailIntervalNumOps EditLogTailIntervalAvgTime
+	EditLogTailTimeNumOps EditLogTailTimeAvgTime
 	NumEditLogLoadedNumOps NumEditLogLoadedAvgCount`
 
 // createdAndDeletedFileCountAttrs returns the numbers of inodes created and deleted since startup.
 // Both are derived from the inode ID counter and the current inode count.
 func (bb *jmxBeanBuilder) createdAndDeletedFileCountAttrs() []web.Attr {
-	created := int64(bb.n.NextInode) - int64(bb.initialCounts.NextInode)
-	more := bb.n.Files + bb.n.Directories - bb.initialCounts.Files - bb.initialCounts.Directories
-	return web.BeanAttrs("FilesCreated", created, "FilesDeleted", max(0, created-more))
+	created := int64(bb.counts.NextInode) - int64(bb.initialCounts.NextInode)
+	growth := bb.counts.Files + bb.counts.Directories - bb.initialCounts.Files - bb.initialCounts.Directories
+	return web.BeanAttrs("FilesCreated", created, "FilesDeleted", max(0, created-growth))
 }
 
 func (bb *jmxBeanBuilder) parityGroupBeanAttrs() []web.Attr {
-	n, p := &bb.n, &bb.b.Parity
+	counts, parity := &bb.counts, &bb.stats.Parity
 	return web.BeanAttrs(
-		"Groups",
-		n.Groups,
-		"Members",
-		n.Members,
-		"DeletedMembers",
-		n.DeletedDataBlocks,
-		"ParityBytes",
-		n.ParityBytes,
-		"ParityReplicas",
-		p.Parities,
-		"Candidates",
-		p.Candidates,
-		"Forming",
-		p.Forming,
-		"DegradedBlocks",
-		p.Degraded,
-		"LostBlocks",
-		p.Lost,
-		"Leaving",
-		p.Leaving,
-		"WaitingForNodes",
-		p.Waiting,
-		"WaitReason",
-		p.WaitReason,
-		"Encodings",
-		p.Encodings,
-		"FailedEncodings",
-		p.Failed,
-		"Rebuilds",
-		p.Rebuilds,
-		"Scrubs",
-		bb.s.nn.ScheduledScrubCount(),
+		"Groups", counts.Groups,
+		"Members", counts.Members,
+		"DeletedMembers", counts.DeletedDataBlocks,
+		"ParityBytes", counts.ParityBytes,
+		"ParityReplicas", parity.Parities,
+		"Candidates", parity.Candidates,
+		"Forming", parity.Forming,
+		"DegradedBlocks", parity.Degraded,
+		"LostBlocks", parity.Lost,
+		"Leaving", parity.Leaving,
+		"WaitingForNodes", parity.Waiting,
+		"WaitReason", parity.WaitReason,
+		"Encodings", parity.Encodings,
+		"FailedEncodings", parity.Failed,
+		"Rebuilds", parity.Rebuilds,
+		"Scrubs", bb.server.nn.ScheduledScrubCount(),
 	)
 }

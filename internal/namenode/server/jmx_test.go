@@ -35,8 +35,8 @@ func TestJMXBeansMatchHadoop(t *testing.T) {
 
 	// The JMX counts of highest-priority low-redundancy blocks must list erasure-coded block groups
 	// separately from replicated blocks.
-	endangered := &jmxBeanBuilder{s: s}
-	endangered.b.Blocks.ByPriority[planner.PriorityHighest], endangered.b.Stripes.Highest = 5, 2
+	endangered := &jmxBeanBuilder{server: s}
+	endangered.stats.Blocks.ByPriority[planner.PriorityHighest], endangered.stats.Stripes.Highest = 5, 2
 	want := web.BeanAttrs("HighestPriorityLowRedundancyReplicatedBlocks", int64(3), "HighestPriorityLowRedundancyECBlocks", int64(2))
 	require.Subset(t, append(endangered.replicatedBlockAttrs(), endangered.ecBlockGroupAttrs()...), want)
 	require.Subset(t, endangered.nameNodeInfoAttrs(), want)

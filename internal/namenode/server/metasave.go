@@ -42,39 +42,43 @@ const maxMetaSaveMissing = 10_000
 // MetaSave writes a report on pending block work and on the DataNodes to the named file in the log
 // directory. Unlike HDFS, it rejects a name that contains a directory, and it overwrites an
 // existing file only if that file is an earlier report.
-func (a *adminService) MetaSave(c *protocol.Caller, name string) error {
-	report, err := a.MetaSaveReport(c, maxMetaSaveMissing)
+func (a *adminService) MetaSave(caller *protocol.Caller, name string) error {
+	report, err := a.MetaSaveReport(caller, maxMetaSaveMissing)
 	if err != nil {
 		return err
 	}
 	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, `/\`+"\x00") {
 		return dfs.Errorf(dfs.IllegalArgument, "metaSave: %q is not a plain file name", name)
 	}
-	var b strings.Builder
-	writeMetaSaveReport(&b, report)
-	return a.writeMetaSaveFile(path.Join(a.dir, name), b.String())
+
+	var text strings.Builder
+	writeMetaSaveReport(&text, report)
+	return a.writeMetaSaveFile(path.Join(a.dir, name), text.String())
 }
 
 func (a *adminService) writeMetaSaveFile(name, text string) error {
 	if err := a.fs.MkdirAll(a.dir); err != nil {
 		return fmt.Errorf("namenode: metaSave: %w", err)
 	}
+
 	old, err := a.fs.Open(name)
 	switch {
 	case err == nil:
 		var head [128]byte
-		k, rerr := old.ReadAt(head[:], 0)
+		n, readErr := old.ReadAt(head[:], 0)
 		_ = old.Close() // the file was opened read-only, so Close loses nothing
-		if rerr != nil && rerr != io.EOF {
-			return fmt.Errorf("namenode: metaSave: %w", rerr)
+		if readErr != nil && readErr != io.EOF {
+			return fmt.Errorf("namenode: metaSave: %w", readErr)
 		}
 		// Overwrite the file only if its first line is that of a metaSave report.
-		if !regexp.MustCompile(`^\d+ files and directories, \d+ blocks = \d+ total\n`).Match(head[:k]) {
-			return dfs.Errorf(dfs.IllegalArgument, "metaSave: %s exists and is not a metaSave report: choose another name", name)
+		if !regexp.MustCompile(`^\d+ files and directories, \d+ blocks = \d+ total\n`).Match(head[:n]) {
+			return dfs.Errorf(dfs.IllegalArgument,
+				"metaSave: %s exists and is not a metaSave report: choose another name", name)
 		}
 	case !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("namenode: metaSave: %w", err)
 	}
+
 	err = a.fs.Publish(name, func(w io.Writer) error {
 		_, err := io.WriteString(w, text)
 		return err
@@ -86,40 +90,49 @@ func (a *adminService) writeMetaSaveFile(name, text string) error {
 }
 
 // writeMetaSaveReport writes the report of dfsadmin -metasave to w, in HDFS's format.
-func writeMetaSaveReport(w io.Writer, r *namenode.MetaSaveReport) {
-	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
-	counts, s := &r.Counts, &r.Blocks
-	p("%d files and directories, %d blocks = %d total", counts.Files+counts.Directories, counts.Blocks, counts.Files+counts.Directories+counts.Blocks)
-	p("Live Datanodes: %d", r.Live)
-	p("Dead Datanodes: %d", r.Dead)
-	p("Metasave: Blocks waiting for reconstruction: %d", s.Blocks.LowRedundancy)
+func writeMetaSaveReport(w io.Writer, report *namenode.MetaSaveReport) {
+	printLine := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+	counts, stats := &report.Counts, &report.Blocks
+	inodes := counts.Files + counts.Directories
+
+	printLine("%d files and directories, %d blocks = %d total", inodes, counts.Blocks, inodes+counts.Blocks)
+	printLine("Live Datanodes: %d", report.Live)
+	printLine("Dead Datanodes: %d", report.Dead)
+
+	printLine("Metasave: Blocks waiting for reconstruction: %d", stats.Blocks.LowRedundancy)
 	for priority := range planner.NumPriorities {
-		if k := s.Blocks.ByPriority[priority]; k > 0 {
-			p("  in queue %d: %d", priority, k)
+		if count := stats.Blocks.ByPriority[priority]; count > 0 {
+			printLine("  in queue %d: %d", priority, count)
 		}
 	}
-	p("Metasave: Blocks currently missing: %d", s.Blocks.Missing)
-	for _, m := range r.Missing {
-		p("%s: %s MISSING", m.Path, m.Block)
+	printLine("Metasave: Blocks currently missing: %d", stats.Blocks.Missing)
+	for _, m := range report.Missing {
+		printLine("%s: %s MISSING", m.Path, m.Block)
 	}
-	p("Metasave: Blocks being reconstructed: %d", s.Blocks.PendingRepair)
-	p("Metasave: Blocks being recovered: %d", s.Blocks.PendingRecovery)
-	p("Metasave: Blocks %d waiting deletion.", s.Blocks.PendingDeletion)
-	p("Corrupt Blocks: %d", s.Blocks.Corrupt)
-	g := &s.Parity
-	p("Parity groups: %d of %d blocks, %d of them without a file", counts.Groups, counts.Members, counts.DeletedDataBlocks)
-	p("  waiting for a group: %d, being encoded: %d, leaving: %d, degraded: %d, lost: %d", g.Candidates, g.Forming, g.Leaving, g.Degraded, g.Lost)
-	if g.Waiting > 0 {
-		p("  waiting for DataNodes: %d (%s)", g.Waiting, g.WaitReason)
+
+	printLine("Metasave: Blocks being reconstructed: %d", stats.Blocks.PendingRepair)
+	printLine("Metasave: Blocks being recovered: %d", stats.Blocks.PendingRecovery)
+	printLine("Metasave: Blocks %d waiting deletion.", stats.Blocks.PendingDeletion)
+	printLine("Corrupt Blocks: %d", stats.Blocks.Corrupt)
+
+	parity := &stats.Parity
+	printLine("Parity groups: %d of %d blocks, %d of them without a file",
+		counts.Groups, counts.Members, counts.DeletedDataBlocks)
+	printLine("  waiting for a group: %d, being encoded: %d, leaving: %d, degraded: %d, lost: %d",
+		parity.Candidates, parity.Forming, parity.Leaving, parity.Degraded, parity.Lost)
+	if parity.Waiting > 0 {
+		printLine("  waiting for DataNodes: %d (%s)", parity.Waiting, parity.WaitReason)
 	}
-	p("Metasave: Number of datanodes: %d", len(r.Nodes))
-	for _, d := range r.Nodes {
-		state := [...]string{"IN", "DP", "D", "EM", "IM"}[min(int(d.Admin), 4)]
+
+	printLine("Metasave: Number of datanodes: %d", len(report.Nodes))
+	for _, node := range report.Nodes {
+		state := [...]string{"IN", "DP", "D", "EM", "IM"}[min(int(node.Admin), 4)]
 		percent := 0.0
-		if d.Capacity > 0 {
-			percent = 100 * float64(d.Used) / float64(d.Capacity)
+		if node.Capacity > 0 {
+			percent = 100 * float64(node.Used) / float64(node.Capacity)
 		}
-		p("%s:%d %s %d %d %.2f%% %d %s", d.IP, d.XferPort, state, d.Capacity, d.Used, percent, d.Remaining,
-			time.UnixMilli(d.LastUpdate).UTC().Format(time.ANSIC))
+		printLine("%s:%d %s %d %d %.2f%% %d %s",
+			node.IP, node.XferPort, state, node.Capacity, node.Used, percent, node.Remaining,
+			time.UnixMilli(node.LastUpdate).UTC().Format(time.ANSIC))
 	}
 }

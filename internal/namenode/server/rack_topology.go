@@ -22,6 +22,7 @@ func (s *Server) serveTopology(w http.ResponseWriter, r *http.Request) {
 		racks[d.Location] = append(racks[d.Location], node{d.TransferAddr(), d.Host})
 	}
 	names := slices.Sorted(maps.Keys(racks))
+
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if strings.Contains(r.Header.Get("Accept"), "json") {
 		list := []map[string][]node{}
@@ -32,6 +33,7 @@ func (s *Server) serveTopology(w http.ResponseWriter, r *http.Request) {
 		_ = plainjson.NewEncoder(w).Encode(list) // encoding fails only if the client has disconnected
 		return
 	}
+
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if len(names) == 0 {
 		fmt.Fprint(w, "No DataNodes")

@@ -89,7 +89,8 @@ func (c *Config) Validate() error {
 
 func (c *Config) validateSecuritySettings() error {
 	if c.Security != nil && !c.NameNode.Attrs.BlockTokens.Enable {
-		return errors.New("namenode: with Kerberos a NameNode needs block tokens, or any client could read any block: set dfs.block.access.token.enable=true")
+		return errors.New("namenode: with Kerberos a NameNode needs block tokens, " +
+			"or any client could read any block: set dfs.block.access.token.enable=true")
 	}
 	return nil
 }
@@ -104,7 +105,8 @@ const (
 	maxHTTPConns = 1024
 )
 
-// Percentages of the file descriptors. The external port, if there is one, takes its part of rpcPercent.
+// Percentages of the file descriptors. The external port, if there is one, takes its part of
+// rpcPercent.
 const (
 	rpcPercent              = 80
 	externalRPCPercent      = 10
@@ -127,7 +129,8 @@ type Server struct {
 	reconfig *node.Reconfigurer
 	console  consoleState // web console state; unused without an HTTP port
 
-	// external is nil without an external port. It is atomic because HTTP is served before it is set.
+	// external is nil without an external port. It is atomic because HTTP is served before it is
+	// set.
 	external    atomic.Pointer[external.Listener]
 	externalRPC *hadooprpc.Server
 
@@ -164,7 +167,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, err
 	}
 
-	rpc, web, err := s.bindPorts(ctx, &cfg)
+	rpcPorts, webPorts, err := s.bindPorts(ctx, &cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -180,16 +183,17 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	cfg.NameNode.OnFailure = s.end.Signal
 	cfg.NameNode.ClientAddress = cfg.RPC
 	if host, _, err := net.SplitHostPort(cfg.RPC); err == nil {
-		cfg.NameNode.ClientAddress = net.JoinHostPort(host, portFromAddr(s.rpcAddr)) // use the bound port, as the configured port may be 0
+		// Use the bound port, as the configured port may be 0.
+		cfg.NameNode.ClientAddress = net.JoinHostPort(host, portFromAddr(s.rpcAddr))
 	}
 	if cfg.Security != nil {
 		cfg.NameNode.Files.KeyServer.Authenticate = kms.KerberosAuth(cfg.Security.Login.NegotiateAuthHeader)
 	}
 
 	// HTTP starts first, so that it can report the progress of a long recovery.
-	if web != nil {
+	if webPorts != nil {
 		s.captureLogTails(&cfg.NameNode)
-		err = s.startHTTP(&cfg, web)
+		err = s.startHTTP(&cfg, webPorts)
 	}
 	if err == nil && cfg.Prepare != nil {
 		err = cfg.Prepare(ctx)
@@ -203,7 +207,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, err
 	}
 
-	if err := s.serve(&cfg, rpc, externalPort); err != nil {
+	if err := s.serve(&cfg, rpcPorts, externalPort); err != nil {
 		s.ports.Close()
 		return nil, errors.Join(err, s.close())
 	}
@@ -211,7 +215,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 }
 
 // fetchVisibleLength asks a DataNode for the length of a replica, as a client would.
-func (c *Config) fetchVisibleLength(ctx context.Context, dataNode dfs.DataNodeID, b *dfs.LocatedBlock) (int64, error) {
+func (c *Config) fetchVisibleLength(
+	ctx context.Context, dataNode dfs.DataNodeID, b *dfs.LocatedBlock,
+) (int64, error) {
 	security := c.Security.ClientSecurity()
 	if c.Security != nil {
 		security.Login = (*client.Login)(c.Security.Login)
@@ -219,7 +225,9 @@ func (c *Config) fetchVisibleLength(ctx context.Context, dataNode dfs.DataNodeID
 
 	reader, err := client.Open(client.Config{
 		NameNodes: []string{c.NameNode.ClientAddress}, // never dialed
-		User:      c.NameNode.Superuser, Dial: c.Dial, Security: security,
+		User:      c.NameNode.Superuser,
+		Dial:      c.Dial,
+		Security:  security,
 	})
 	if err != nil {
 		return 0, err
@@ -229,41 +237,50 @@ func (c *Config) fetchVisibleLength(ctx context.Context, dataNode dfs.DataNodeID
 }
 
 // bindPorts listens on the RPC ports and, if configured, the HTTP ports.
-func (s *Server) bindPorts(ctx context.Context, cfg *Config) (rpc []net.Listener, web *node.WebPorts, err error) {
-	for _, p := range []struct {
+func (s *Server) bindPorts(
+	ctx context.Context, cfg *Config,
+) (rpcPorts []net.Listener, webPorts *node.WebPorts, err error) {
+	ports := []struct {
 		what, addr string
-		at         *net.Addr
-	}{{"RPC", cfg.RPC, &s.rpcAddr}, {"service RPC", cfg.Service, &s.serviceAddr}} {
-		if p.addr == "" && p.what != "RPC" {
+		bound      *net.Addr
+	}{
+		{"RPC", cfg.RPC, &s.rpcAddr},
+		{"service RPC", cfg.Service, &s.serviceAddr},
+	}
+	for _, port := range ports {
+		if port.addr == "" && port.what != "RPC" {
 			continue
 		}
-		l, err := s.ports.Open(ctx, "NameNode's "+p.what, p.addr)
+		listener, err := s.ports.Open(ctx, "NameNode's "+port.what, port.addr)
 		if err != nil {
 			return nil, nil, err
 		}
-		*p.at = l.Addr()
-		rpc = append(rpc, l)
+		*port.bound = listener.Addr()
+		rpcPorts = append(rpcPorts, listener)
 	}
-	web, err = s.ports.OpenWebPorts(ctx, "NameNode's ", cfg.HTTP, &cfg.Web, s.log)
-	s.webAddr, s.tlsAddr = web.Addrs()
-	return rpc, web, err
+
+	webPorts, err = s.ports.OpenWebPorts(ctx, "NameNode's ", cfg.HTTP, &cfg.Web, s.log)
+	s.webAddr, s.tlsAddr = webPorts.Addrs()
+	return rpcPorts, webPorts, err
 }
 
 // newRPCServer returns an RPC server without protocols, which treats its clients as all ports do.
-func (s *Server) newRPCServer(cfg *Config, budget *membudget.Budget, m *rpcMetrics) *hadooprpc.Server {
+func (s *Server) newRPCServer(cfg *Config, budget *membudget.Budget, metrics *rpcMetrics) *hadooprpc.Server {
 	rpc := &hadooprpc.Server{
 		Log:            s.log,
 		Budget:         budget,
-		Observe:        m.observeCall,
+		Observe:        metrics.observeCall,
 		Authorize:      cfg.Security.NewAuthorizer(cfg.Access, s.nn.Groups),
 		CheckSuperuser: s.nn.CheckSuperuser,
 		CheckDataNode:  cfg.Security.CheckDataNode,
 	}
+
 	tokens := s.nn.DelegationTokenManager()
 	rpc.Auth = cfg.Security.RPCAuthConfig(tokens.LookupTokenOwner)
 	if tokens != nil {
 		rpc.Auth = cmp.Or(rpc.Auth, &hadooprpc.Auth{Token: tokens.LookupTokenOwner})
 	}
+
 	if cfg.NameNode.Group != nil {
 		rpc.ConfirmLeader = s.nn.ConfirmTermForResponses
 		rpc.Grace = haShutdownGrace
@@ -273,11 +290,12 @@ func (s *Server) newRPCServer(cfg *Config, budget *membudget.Budget, m *rpcMetri
 }
 
 // serve registers all handlers and then starts accepting connections. externalPort may be nil.
-func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listener) error {
+func (s *Server) serve(cfg *Config, rpcPorts []net.Listener, externalPort net.Listener) error {
 	metrics, err := newMetrics(s.nn, cfg.Registry)
 	if err != nil {
 		return err
 	}
+
 	budget := membudget.NewWithReserve(cmp.Or(cfg.Buffered, dfs.MaxBuffered))
 	s.rpc = s.newRPCServer(cfg, budget, metrics)
 	s.rpc.IsPriority = authorize.ReservedConnectionPredicate(hdfspb.ClientProtocol, cfg.NameNode.Superuser)
@@ -305,7 +323,8 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 	percent := rpcPercent
 	if externalPort != nil {
 		percent -= externalRPCPercent + externalHTTPPercent + externalTransferPercent
-		if err := s.setUpExternalPort(cfg, externalPort, s.newRPCServer(cfg, budget, metrics), opt); err != nil {
+		externalRPC := s.newRPCServer(cfg, budget, metrics)
+		if err := s.setUpExternalPort(cfg, externalPort, externalRPC, opt); err != nil {
 			return err
 		}
 	}
@@ -317,11 +336,15 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 		dataNodeService = cfg.Intercept(s.nn)
 	}
 	control.HandleNameNodeProtocol(s.rpc, dataNodeService)
-	pages := ""
+
+	webPort := ""
 	if s.webAddr != nil {
-		pages = portFromAddr(s.webAddr)
+		webPort = portFromAddr(s.webAddr)
 	}
-	control.HandleAdminProtocol(s.rpc, s.nn, control.AdminPorts{WebPort: func() string { return pages }, SetPublicAddress: s.SetPublicAddress})
+	control.HandleAdminProtocol(s.rpc, s.nn, control.AdminPorts{
+		WebPort:          func() string { return webPort },
+		SetPublicAddress: s.SetPublicAddress,
+	})
 	datanoderpc.RegisterProtocols(s.rpc, s.nn, datanoderpc.Options{SoftwareVersion: namenode.SoftwareVersion})
 
 	if err := node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.RefusedConns, s.rpc.EvictedConns); err != nil {
@@ -340,7 +363,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 		close(s.front.replaced)
 	}
 
-	for _, port := range rpc {
+	for _, port := range rpcPorts {
 		s.serveRPC(s.rpc, port)
 	}
 	s.serveExternalPort()

@@ -38,42 +38,61 @@ type stepProgress struct {
 // stepNames holds the step name and description that /startupProgress shows for each startup phase.
 // HDFS divides phases into steps; here a phase has only one.
 var stepNames = map[string][2]string{
-	"LoadingFsImage": {"Inodes", "inodes"}, "LoadingEdits": {"Edits", "edits"}, "SafeMode": {"AwaitingReportedBlocks", "awaiting reported blocks"},
+	"LoadingFsImage": {"Inodes", "inodes"},
+	"LoadingEdits":   {"Edits", "edits"},
+	"SafeMode":       {"AwaitingReportedBlocks", "awaiting reported blocks"},
 }
 
 func newStartupStatus(phases []safemode.Phase, now time.Time) startupStatus {
-	p := startupStatus{Phases: []phaseProgress{}}
+	status := startupStatus{Phases: []phaseProgress{}}
 	var begun, ended time.Time
-	for _, x := range phases {
-		y := phaseProgress{Name: x.Name, What: x.Description, Status: "PENDING", File: x.File, Steps: []stepProgress{}}
-		if x.File != "" {
-			y.Size = x.Total
+	for _, phase := range phases {
+		progress := phaseProgress{
+			Name:   phase.Name,
+			What:   phase.Description,
+			Status: "PENDING",
+			File:   phase.File,
+			Steps:  []stepProgress{},
 		}
-		if !x.Began.IsZero() {
+		if phase.File != "" {
+			progress.Size = phase.Total
+		}
+
+		if !phase.Began.IsZero() {
 			if begun.IsZero() {
-				begun = x.Began
+				begun = phase.Began
 			}
-			y.Status, ended = "RUNNING", now
-			if x.Total > 0 {
-				y.Percent = float32(x.Done) / float32(x.Total)
+			progress.Status, ended = "RUNNING", now
+			if phase.Total > 0 {
+				progress.Percent = float32(phase.Done) / float32(phase.Total)
 			}
-			if !x.Ended.IsZero() {
-				y.Status = "COMPLETE"
-				y.Percent = 1
-				ended = x.Ended
+			if !phase.Ended.IsZero() {
+				progress.Status = "COMPLETE"
+				progress.Percent = 1
+				ended = phase.Ended
 			}
-			y.Elapsed = ended.Sub(x.Began).Milliseconds()
+			progress.Elapsed = ended.Sub(phase.Began).Milliseconds()
 		}
-		if s, ok := stepNames[x.Name]; ok && y.Status != "PENDING" {
-			y.Steps = append(y.Steps, stepProgress{s[0], s[1], x.Done, x.Total, y.Percent, y.Elapsed})
+
+		if step, ok := stepNames[phase.Name]; ok && progress.Status != "PENDING" {
+			progress.Steps = append(progress.Steps, stepProgress{
+				Name:    step[0],
+				What:    step[1],
+				Count:   phase.Done,
+				Total:   phase.Total,
+				Percent: progress.Percent,
+				Elapsed: progress.Elapsed,
+			})
 		}
-		p.Percent += y.Percent / float32(len(phases))
-		p.Phases = append(p.Phases, y)
+
+		status.Percent += progress.Percent / float32(len(phases))
+		status.Phases = append(status.Phases, progress)
 	}
+
 	if !begun.IsZero() {
-		p.Elapsed = ended.Sub(begun).Milliseconds()
+		status.Elapsed = ended.Sub(begun).Milliseconds()
 	}
-	return p
+	return status
 }
 
 // startupProgressHandler serves GET /startupProgress, even while the namespace is loading.
@@ -81,6 +100,7 @@ func startupProgressHandler(phases func() []safemode.Phase) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json; charset=utf-8")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		_ = plainjson.NewEncoder(w).Encode(newStartupStatus(phases(), time.Now())) // encoding fails only if the client has disconnected
+		// Encoding fails only if the client has disconnected.
+		_ = plainjson.NewEncoder(w).Encode(newStartupStatus(phases(), time.Now()))
 	}
 }
