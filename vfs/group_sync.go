@@ -44,13 +44,17 @@ func (s *SharedSync) Wait(sync func() error) error {
 		<-s.done
 		return s.err
 	}
+
 	if s.prev != nil {
 		<-s.prev.done // wait for the previous sync, ignoring its error
 		s.prev = nil
 	}
+
+	// From here on, callers must join a new sync, since this one may miss their data.
 	s.group.mu.Lock()
 	s.group.next, s.group.last = nil, s
 	s.group.mu.Unlock()
+
 	s.err = sync()
 	close(s.done)
 	return s.err
@@ -68,12 +72,14 @@ func SyncFiles(files ...File) error {
 	for _, f := range files {
 		_ = FlushHint(f, 0, 0) // Sync reports the errors
 	}
+
 	errs := make([]error, len(files))
 	syncFrom := func(first int) {
 		for i := first; i < min(first+filesPerSyncer, len(files)); i++ {
 			errs[i] = files[i].Sync()
 		}
 	}
+
 	var others sync.WaitGroup
 	for first := filesPerSyncer; first < len(files); first += filesPerSyncer {
 		others.Go(func() { syncFrom(first) })

@@ -68,18 +68,19 @@ func (c *unsyncedChange) canBePartiallyApplied() bool {
 
 // syncFileLocked makes a file's unsynced changes durable. Instead of copying the changed pages, it
 // lets the file's durable contents refer to them, copy-on-write.
-func (m *Mem) syncFileLocked(n *memInode) {
-	m.pending = slices.DeleteFunc(m.pending, func(e *unsyncedChange) bool {
-		if !e.isDataChange() || e.node != n {
+func (m *Mem) syncFileLocked(file *memInode) {
+	m.pending = slices.DeleteFunc(m.pending, func(change *unsyncedChange) bool {
+		if !change.isDataChange() || change.node != file {
 			return false
 		}
-		if n.stable.size != n.live.size || len(n.stable.pages) != len(n.live.pages) {
-			n.stable.truncate(n.live.size)
+
+		if file.stable.size != file.live.size || len(file.stable.pages) != len(file.live.pages) {
+			file.stable.truncate(file.live.size)
 		}
-		if e.kind == effectTruncate {
-			n.stable.sharePagesCopyOnWrite(&n.live, min(e.off, n.live.size), n.live.size)
+		if change.kind == effectTruncate {
+			file.stable.sharePagesCopyOnWrite(&file.live, min(change.off, file.live.size), file.live.size)
 		} else {
-			n.stable.sharePagesCopyOnWrite(&n.live, e.off, e.off+int64(len(e.data)))
+			file.stable.sharePagesCopyOnWrite(&file.live, change.off, change.off+int64(len(change.data)))
 		}
 		return true
 	})
@@ -98,26 +99,28 @@ type dirName struct {
 	name string
 }
 
-// syncDirLocked makes directory d's entries durable. After "rename x/a y/b", syncing y makes the
+// syncDirLocked makes the entries of dir durable. After "rename x/a y/b", syncing y makes the
 // new name durable, but the old name's removal stays unsynced until x is synced.
-func (m *Mem) syncDirLocked(d *memInode) error {
+func (m *Mem) syncDirLocked(dir *memInode) error {
 	if err := m.countIOStepLocked(); err != nil {
 		return err
 	}
-	fate := m.dirSyncEffectsLocked(d)
+
+	outcomes := m.dirSyncEffectsLocked(dir)
 	remaining := m.pending[:0]
-	for i, e := range m.pending {
-		switch fate[i] {
+	for i, change := range m.pending {
+		switch outcomes[i] {
 		case syncWhole:
-			e.applyToDirEntries(func(n *memInode) map[string]*memInode { return n.durable })
+			change.applyToDirEntries(func(n *memInode) map[string]*memInode { return n.durable })
 		case syncNewNameOnly:
-			e.toDir.durable[e.toName] = e.node
-			e.added = true // the rename's new name is durable; removing the old one is not
-			remaining = append(remaining, e)
+			change.toDir.durable[change.toName] = change.node
+			change.added = true // the rename's new name is durable; removing the old one is not
+			remaining = append(remaining, change)
 		default:
-			remaining = append(remaining, e)
+			remaining = append(remaining, change)
 		}
 	}
+
 	clear(m.pending[len(remaining):])
 	m.pending = remaining
 	return nil
@@ -130,34 +133,36 @@ const (
 	syncWhole
 )
 
-// dirSyncEffectsLocked returns, for each unsynced change, whether syncing directory d makes it
+// dirSyncEffectsLocked returns, for each unsynced change, whether syncing dir makes it
 // durable. If a change to a directory entry becomes durable, so do all earlier changes to that
 // entry. Otherwise a crash could bring back an older state.
-func (m *Mem) dirSyncEffectsLocked(d *memInode) []int {
+func (m *Mem) dirSyncEffectsLocked(dir *memInode) []int {
 	durableNames := map[dirName]bool{}
 	outcomes := make([]int, len(m.pending))
 	for i := len(m.pending) - 1; i >= 0; i-- {
-		e := m.pending[i]
+		change := m.pending[i]
 		switch {
-		case e.isDataChange():
-		case e.dir == d || durableNames[dirName{e.dir, e.name}]:
+		case change.isDataChange():
+		case change.dir == dir || durableNames[dirName{change.dir, change.name}]:
 			outcomes[i] = syncWhole
-		case e.kind == effectRename && (e.toDir == d || durableNames[dirName{e.toDir, e.toName}]):
+		case change.kind == effectRename &&
+			(change.toDir == dir || durableNames[dirName{change.toDir, change.toName}]):
 			switch {
-			case e.toDir == e.dir:
+			case change.toDir == change.dir:
 				outcomes[i] = syncWhole
-			case !e.added:
+			case !change.added:
 				outcomes[i] = syncNewNameOnly
 			}
 		}
+
 		if outcomes[i] == syncNothing {
 			continue
 		}
-		if e.kind == effectRename {
-			durableNames[dirName{e.toDir, e.toName}] = true
+		if change.kind == effectRename {
+			durableNames[dirName{change.toDir, change.toName}] = true
 		}
 		if outcomes[i] == syncWhole {
-			durableNames[dirName{e.dir, e.name}] = true
+			durableNames[dirName{change.dir, change.name}] = true
 		}
 	}
 	return outcomes
@@ -183,6 +188,7 @@ func (c *unsyncedChange) applyToDirEntries(entriesOf func(dir *memInode) map[str
 func (m *Mem) SyncAll() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	for len(m.pending) > 0 {
 		if e := m.pending[0]; e.isDataChange() {
 			m.syncFileLocked(e.node)
@@ -200,6 +206,7 @@ func (m *Mem) SyncAll() {
 func (m *Mem) ReclaimRemovedFiles() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	removed := map[*memInode]bool{}
 	for _, e := range m.pending {
 		if e.kind == effectRemove && !e.node.dir && e.node.links == 0 {
@@ -256,21 +263,26 @@ func (m *Mem) Choices(limit int, seed uint64) []Choice {
 		tearable[i] = e.canBePartiallyApplied()
 	}
 	m.mu.Unlock()
+
 	rng := rand.New(rand.NewPCG(seed, 0x7265646f756274))
 	list := []Choice{{Fates: uniformCrashOutcome(len(tearable), Lost)}}
 	seen := map[string]bool{list[0].String(): true}
-	add := func(c Choice) {
-		if s := c.String(); len(list) < limit && (!seen[s] || strings.Contains(s, "t")) {
-			seen[s] = true
-			list = append(list, c)
+	add := func(choice Choice) {
+		if key := choice.String(); len(list) < limit && (!seen[key] || strings.Contains(key, "t")) {
+			seen[key] = true
+			list = append(list, choice)
 		}
 	}
+
 	add(Choice{Fates: uniformCrashOutcome(len(tearable), Kept)})
 	if len(tearable) == 0 {
 		return list
 	}
+
 	systematic := systematicCrashOutcomes(tearable, rng)
-	rng.Shuffle(len(systematic), func(i, j int) { systematic[i], systematic[j] = systematic[j], systematic[i] })
+	rng.Shuffle(len(systematic), func(i, j int) {
+		systematic[i], systematic[j] = systematic[j], systematic[i]
+	})
 	for _, c := range systematic {
 		add(c)
 	}
@@ -292,16 +304,17 @@ func uniformCrashOutcome(n int, f Fate) []Fate {
 // keeping a single unsynced change exposes a missing sync. Keeping only the first few changes
 // exposes writes made in the wrong order.
 func systematicCrashOutcomes(tearable []bool, rng *rand.Rand) (list []Choice) {
-	n := len(tearable)
+	count := len(tearable)
 	addException := func(others Fate, i int, f Fate) {
-		c := Choice{Fates: uniformCrashOutcome(n, others), Seed: rng.Uint64()}
+		c := Choice{Fates: uniformCrashOutcome(count, others), Seed: rng.Uint64()}
 		c.Fates[i] = f
 		list = append(list, c)
 	}
-	if n <= 6 {
-		for mask := range 1 << n {
-			c := Choice{Fates: uniformCrashOutcome(n, Lost)}
-			for i := range n {
+
+	if count <= 6 {
+		for mask := range 1 << count {
+			c := Choice{Fates: uniformCrashOutcome(count, Lost)}
+			for i := range count {
 				if mask>>i&1 == 1 {
 					c.Fates[i] = Kept
 				}
@@ -309,18 +322,19 @@ func systematicCrashOutcomes(tearable []bool, rng *rand.Rand) (list []Choice) {
 			list = append(list, c)
 		}
 	}
+
 	for i, tears := range tearable {
-		if n > 6 {
+		if count > 6 {
 			addException(Kept, i, Lost)
 			addException(Lost, i, Kept)
-			prefix := Choice{Fates: uniformCrashOutcome(n, Lost)}
+			prefix := Choice{Fates: uniformCrashOutcome(count, Lost)}
 			copy(prefix.Fates, uniformCrashOutcome(i, Kept))
 			list = append(list, prefix)
 		}
 		if tears {
 			addException(Kept, i, Torn)
 			addException(Lost, i, Torn)
-			torn := Choice{Fates: uniformCrashOutcome(n, Lost), Seed: rng.Uint64()}
+			torn := Choice{Fates: uniformCrashOutcome(count, Lost), Seed: rng.Uint64()}
 			copy(torn.Fates, uniformCrashOutcome(i, Kept))
 			torn.Fates[i] = Torn
 			list = append(list, torn)
@@ -330,17 +344,17 @@ func systematicCrashOutcomes(tearable []bool, rng *rand.Rand) (list []Choice) {
 }
 
 func randomCrashOutcome(tearable []bool, rng *rand.Rand) Choice {
-	c := Choice{Fates: uniformCrashOutcome(len(tearable), Lost), Seed: rng.Uint64()}
-	keep := rng.IntN(101)
+	choice := Choice{Fates: uniformCrashOutcome(len(tearable), Lost), Seed: rng.Uint64()}
+	keepPercent := rng.IntN(101)
 	for i, tears := range tearable {
 		switch {
 		case tears && rng.IntN(4) == 0:
-			c.Fates[i] = Torn
-		case rng.IntN(100) < keep:
-			c.Fates[i] = Kept
+			choice.Fates[i] = Torn
+		case rng.IntN(100) < keepPercent:
+			choice.Fates[i] = Kept
 		}
 	}
-	return c
+	return choice
 }
 
 // CrashClone returns a copy of the disk as a power failure at this moment would leave it; choice
@@ -349,85 +363,94 @@ func randomCrashOutcome(tearable []bool, rng *rand.Rand) Choice {
 func (m *Mem) CrashClone(choice Choice) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := NewMem()
-	c.capacity, c.temp = m.capacity, m.temp
+
+	clone := NewMem()
+	clone.capacity, clone.temp = m.capacity, m.temp
 	copies := map[*memInode]*memInode{}
-	c.root = copyDurableInode(m.root, copies)
+	clone.root = copyDurableInode(m.root, copies)
+
 	rng := rand.New(rand.NewPCG(choice.Seed, 1))
-	for i, e := range m.pending {
+	for i, change := range m.pending {
 		if i >= len(choice.Fates) || choice.Fates[i] == Lost {
 			continue
 		}
-		e.applyToCrashClone(choice.Fates[i] == Torn, copies, rng)
+		change.applyToCrashClone(choice.Fates[i] == Torn, copies, rng)
 	}
-	c.markTreeDurable(c.root, map[*memInode]bool{})
-	return c
+
+	clone.markTreeDurable(clone.root, map[*memInode]bool{})
+	return clone
 }
 
 // copyDurableInode copies the durable state of a file or directory tree. copies maps each inode to
 // its copy, so that an inode is copied only once.
-func copyDurableInode(n *memInode, copies map[*memInode]*memInode) *memInode {
-	if c := copies[n]; c != nil {
-		return c
+func copyDurableInode(inode *memInode, copies map[*memInode]*memInode) *memInode {
+	if copied := copies[inode]; copied != nil {
+		return copied
 	}
-	c := &memInode{dir: n.dir, link: n.link, mod: n.mod}
-	copies[n] = c
-	if !n.dir {
-		c.live = n.stable.clone()
-		return c
+
+	copied := &memInode{dir: inode.dir, link: inode.link, mod: inode.mod}
+	copies[inode] = copied
+	if !inode.dir {
+		copied.live = inode.stable.clone()
+		return copied
 	}
-	c.entries = make(map[string]*memInode, len(n.durable))
-	for name, child := range n.durable {
-		c.entries[name] = copyDurableInode(child, copies)
+
+	copied.entries = make(map[string]*memInode, len(inode.durable))
+	for name, child := range inode.durable {
+		copied.entries[name] = copyDurableInode(child, copies)
 	}
-	return c
+	return copied
 }
 
 // applyToCrashClone applies an unsynced change to the copy of the disk that CrashClone is building.
 // If torn is set, it applies only part of the change.
 func (c *unsyncedChange) applyToCrashClone(torn bool, copies map[*memInode]*memInode, rng *rand.Rand) {
-	n := copyDurableInode(c.node, copies)
+	inode := copyDurableInode(c.node, copies)
 	switch {
 	case c.kind == effectTruncate:
-		n.live.truncate(c.off)
+		inode.live.truncate(c.off)
 	case c.kind == effectWrite && torn:
 		for at := int64(0); at < int64(len(c.data)); {
 			end := min(int64(len(c.data)), (c.off+at)/sectorSize*sectorSize+sectorSize-c.off)
 			if rng.IntN(2) == 0 {
-				n.live.writeAt(c.data[at:end], c.off+at)
+				inode.live.writeAt(c.data[at:end], c.off+at)
 			}
 			at = end
 		}
 	case c.kind == effectWrite:
-		n.live.writeAt(c.data, c.off)
+		inode.live.writeAt(c.data, c.off)
 	case c.kind == effectRename && torn:
 		if !c.added {
-			copyDurableInode(c.toDir, copies).entries[c.toName] = n
+			copyDurableInode(c.toDir, copies).entries[c.toName] = inode
 		}
 	default:
 		moved := *c
-		moved.node = n
-		moved.applyToDirEntries(func(dir *memInode) map[string]*memInode { return copyDurableInode(dir, copies).entries })
+		moved.node = inode
+		moved.applyToDirEntries(func(dir *memInode) map[string]*memInode {
+			return copyDurableInode(dir, copies).entries
+		})
 	}
 }
 
-// markTreeDurable marks everything under n as synced, in a disk that CrashClone has just copied. It
-// also recomputes the link counts and the disk usage.
-func (m *Mem) markTreeDurable(n *memInode, seen map[*memInode]bool) {
-	n.links++
-	if seen[n] {
+// markTreeDurable marks everything under inode as synced, in a disk that CrashClone has just
+// copied. It also recomputes the link counts and the disk usage.
+func (m *Mem) markTreeDurable(inode *memInode, seen map[*memInode]bool) {
+	inode.links++
+	if seen[inode] {
 		return
 	}
-	seen[n] = true
-	if !n.dir {
-		n.live.markPagesShared()
-		n.stable = n.live.clone()
-		m.used += n.live.size
+	seen[inode] = true
+
+	if !inode.dir {
+		inode.live.markPagesShared()
+		inode.stable = inode.live.clone()
+		m.used += inode.live.size
 		return
 	}
-	n.durable = make(map[string]*memInode, len(n.entries))
-	for name, child := range n.entries {
-		n.durable[name] = child
+
+	inode.durable = make(map[string]*memInode, len(inode.entries))
+	for name, child := range inode.entries {
+		inode.durable[name] = child
 		m.markTreeDurable(child, seen)
 	}
 }

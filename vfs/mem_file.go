@@ -35,6 +35,7 @@ func (f *memFile) checkUsableLocked(forWrite bool) error {
 func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
+
 	err := f.checkUsableLocked(false)
 	if err == nil && off < 0 {
 		err = syscall.EINVAL
@@ -42,6 +43,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return 0, newPathError("read", f.name, err)
 	}
+
 	n := f.n.live.readAt(p, off)
 	if n < len(p) {
 		return n, io.EOF
@@ -52,6 +54,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
+
 	err := f.checkUsableLocked(true)
 	if err == nil && off < 0 {
 		err = syscall.EINVAL
@@ -62,12 +65,15 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return 0, newPathError("write", f.name, err)
 	}
+
+	// Like a real disk, write as much as fits.
 	n := len(p)
 	if grow := off + int64(n) - f.n.live.size; grow > 0 && f.m.capacity > 0 {
 		if free := f.m.capacity - f.m.used; grow > free {
 			n = int(max(0, int64(n)-(grow-max(0, free))))
 		}
 	}
+
 	if n > 0 {
 		f.applyUnsyncedWriteLocked(p[:n], off)
 	}
@@ -82,6 +88,7 @@ func (f *memFile) applyUnsyncedWriteLocked(p []byte, off int64) {
 	f.n.live.writeAt(p, off)
 	f.countGrowthLocked(f.n.live.size - before)
 	f.n.mod = int64(f.m.steps)
+
 	var data []byte
 	if isAllZeroBytes(p) {
 		data = zeroes[:len(p)]
@@ -101,6 +108,7 @@ func (f *memFile) countGrowthLocked(delta int64) {
 func (f *memFile) Truncate(size int64) error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
+
 	err := f.checkUsableLocked(true)
 	if err == nil && size < 0 {
 		err = syscall.EINVAL
@@ -111,6 +119,7 @@ func (f *memFile) Truncate(size int64) error {
 	if err != nil {
 		return newPathError("truncate", f.name, err)
 	}
+
 	f.countGrowthLocked(size - f.n.live.size)
 	f.n.live.truncate(size)
 	f.n.mod = int64(f.m.steps)
@@ -121,6 +130,7 @@ func (f *memFile) Truncate(size int64) error {
 func (f *memFile) Sync() error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
+
 	err := f.checkUsableLocked(false)
 	if err == nil {
 		err = f.m.countIOStepLocked()
@@ -128,6 +138,7 @@ func (f *memFile) Sync() error {
 	if err != nil {
 		return newPathError("sync", f.name, err)
 	}
+
 	f.m.syncFileLocked(f.n)
 	return nil
 }

@@ -135,17 +135,18 @@ func (m *Mem) lookupParentLocked(name string) (*memInode, string, error) {
 	if base == "" {
 		return nil, "", fs.ErrInvalid
 	}
-	d, err := m.resolvePathLocked(dir, true, 0)
+
+	parent, err := m.resolvePathLocked(dir, true, 0)
 	if err != nil {
 		return nil, "", err
 	}
-	if !d.dir {
+	if !parent.dir {
 		return nil, "", syscall.ENOTDIR
 	}
-	if d.links == 0 { // a Root whose directory was removed
+	if parent.links == 0 { // a Root whose directory was removed
 		return nil, "", fs.ErrNotExist
 	}
-	return d, base, nil
+	return parent, base, nil
 }
 
 // Open opens a file for reading.
@@ -160,14 +161,15 @@ func (m *Mem) open(op, name string, forWrite bool) (File, error) {
 	if err := m.failIfPowerOffLocked(); err != nil {
 		return nil, newPathError(op, name, err)
 	}
-	n, err := m.lookupLocked(name)
-	if err == nil && n.dir && forWrite {
+
+	inode, err := m.lookupLocked(name)
+	if err == nil && inode.dir && forWrite {
 		err = syscall.EISDIR
 	}
 	if err != nil {
 		return nil, newPathError(op, name, err)
 	}
-	return &memFile{m: m, n: n, name: name, write: forWrite}, nil
+	return &memFile{m: m, n: inode, name: name, write: forWrite}, nil
 }
 
 // Create creates a new file and opens it for reading and writing.
@@ -185,26 +187,29 @@ func (m *Mem) createLocked(name string) (*memInode, error) {
 	if err := m.failIfPowerOffLocked(); err != nil {
 		return nil, err
 	}
-	d, base, err := m.lookupParentLocked(name)
+
+	parent, base, err := m.lookupParentLocked(name)
 	if err != nil {
 		return nil, err
 	}
-	if d.entries[base] != nil {
+	if parent.entries[base] != nil {
 		return nil, fs.ErrExist
 	}
-	n := &memInode{}
-	return n, m.addDirEntryLocked(d, base, n)
+
+	inode := &memInode{}
+	return inode, m.addDirEntryLocked(parent, base, inode)
 }
 
 // addDirEntryLocked adds a directory entry and records it as an unsynced change.
-func (m *Mem) addDirEntryLocked(d *memInode, base string, n *memInode) error {
+func (m *Mem) addDirEntryLocked(parent *memInode, base string, inode *memInode) error {
 	if err := m.countIOStepLocked(); err != nil {
 		return err
 	}
-	d.entries[base] = n
-	n.links++
-	n.mod = int64(m.steps)
-	m.recordUnsyncedChangeLocked(&unsyncedChange{kind: effectAdd, dir: d, name: base, node: n})
+
+	parent.entries[base] = inode
+	inode.links++
+	inode.mod = int64(m.steps)
+	m.recordUnsyncedChangeLocked(&unsyncedChange{kind: effectAdd, dir: parent, name: base, node: inode})
 	return nil
 }
 
@@ -223,29 +228,31 @@ func (m *Mem) MkdirAll(dir string) error {
 
 // mkdirLocked creates dir and its missing parents, and syncs each parent as FS.MkdirAll requires.
 func (m *Mem) mkdirLocked(dir string) error {
-	n, err := m.resolvePathLocked(dir, true, 0)
-	if err == nil && !n.dir {
+	existing, err := m.resolvePathLocked(dir, true, 0)
+	if err == nil && !existing.dir {
 		return syscall.ENOTDIR
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	if err := m.mkdirLocked(path.Dir(dir)); err != nil {
 		return err
 	}
-	d, base, err := m.lookupParentLocked(dir)
+	parent, base, err := m.lookupParentLocked(dir)
 	if err != nil {
 		return err
 	}
-	if d.entries[base] != nil {
+	if parent.entries[base] != nil {
 		return fs.ErrExist // the name is taken by a dangling symbolic link
 	}
+
 	child := newDirInode()
-	child.links = 0
-	if err := m.addDirEntryLocked(d, base, child); err != nil {
+	child.links = 0 // addDirEntryLocked counts the link
+	if err := m.addDirEntryLocked(parent, base, child); err != nil {
 		return err
 	}
-	return m.syncDirLocked(d)
+	return m.syncDirLocked(parent)
 }
 
 // Remove removes a file or an empty directory.
@@ -262,23 +269,26 @@ func (m *Mem) removeLocked(name string) error {
 	if err := m.failIfPowerOffLocked(); err != nil {
 		return err
 	}
-	d, base, err := m.lookupParentLocked(name)
+
+	parent, base, err := m.lookupParentLocked(name)
 	if err != nil {
 		return err
 	}
-	n := d.entries[base]
-	if n == nil {
+	inode := parent.entries[base]
+	if inode == nil {
 		return fs.ErrNotExist
 	}
-	if len(n.entries) > 0 {
+	if len(inode.entries) > 0 {
 		return syscall.ENOTEMPTY
 	}
+
 	if err := m.countIOStepLocked(); err != nil {
 		return err
 	}
-	delete(d.entries, base)
-	m.unlinkLocked(n)
-	m.recordUnsyncedChangeLocked(&unsyncedChange{kind: effectRemove, dir: d, name: base, node: n})
+
+	delete(parent.entries, base)
+	m.unlinkLocked(inode)
+	m.recordUnsyncedChangeLocked(&unsyncedChange{kind: effectRemove, dir: parent, name: base, node: inode})
 	return nil
 }
 
@@ -303,6 +313,7 @@ func (m *Mem) renameLocked(oldName, newName string) error {
 	if err := m.failIfPowerOffLocked(); err != nil {
 		return err
 	}
+
 	from, base, err := m.lookupParentLocked(oldName)
 	if err != nil {
 		return err
@@ -311,30 +322,40 @@ func (m *Mem) renameLocked(oldName, newName string) error {
 	if err != nil {
 		return err
 	}
-	n, target := from.entries[base], to.entries[newBase]
+
+	source, target := from.entries[base], to.entries[newBase]
 	switch {
-	case n == nil:
+	case source == nil:
 		return fs.ErrNotExist
-	case n == target:
+	case source == target:
 		return nil
-	case target != nil && target.dir && !n.dir:
+	case target != nil && target.dir && !source.dir:
 		return syscall.EISDIR
-	case target != nil && !target.dir && n.dir:
+	case target != nil && !target.dir && source.dir:
 		return syscall.ENOTDIR
 	case target != nil && len(target.entries) > 0:
 		return syscall.ENOTEMPTY
-	case n.dir && strings.HasPrefix(cleanPath(newName)+"/", cleanPath(oldName)+"/"):
+	case source.dir && strings.HasPrefix(cleanPath(newName)+"/", cleanPath(oldName)+"/"):
 		return syscall.EINVAL
 	}
+
 	if err := m.countIOStepLocked(); err != nil {
 		return err
 	}
+
 	if target != nil {
 		m.unlinkLocked(target)
 	}
 	delete(from.entries, base)
-	to.entries[newBase] = n
-	m.recordUnsyncedChangeLocked(&unsyncedChange{kind: effectRename, dir: from, name: base, node: n, toDir: to, toName: newBase})
+	to.entries[newBase] = source
+	m.recordUnsyncedChangeLocked(&unsyncedChange{
+		kind:   effectRename,
+		dir:    from,
+		name:   base,
+		node:   source,
+		toDir:  to,
+		toName: newBase,
+	})
 	return nil
 }
 
@@ -342,19 +363,21 @@ func (m *Mem) renameLocked(oldName, newName string) error {
 func (m *Mem) ReadDir(dir string) ([]Entry, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	err := m.failIfPowerOffLocked()
-	var d *memInode
+	var inode *memInode
 	if err == nil {
-		d, err = m.resolvePathLocked(dir, true, 0)
+		inode, err = m.resolvePathLocked(dir, true, 0)
 	}
-	if err == nil && !d.dir {
+	if err == nil && !inode.dir {
 		err = syscall.ENOTDIR
 	}
 	if err != nil {
 		return nil, newPathError("readdir", dir, err)
 	}
-	list := make([]Entry, 0, len(d.entries))
-	for name, n := range d.entries {
+
+	list := make([]Entry, 0, len(inode.entries))
+	for name, n := range inode.entries {
 		list = append(list, n.toDirEntry(name))
 	}
 	sort.Slice(list, func(i, j int) bool { return list[i].Name < list[j].Name })
@@ -370,31 +393,33 @@ func (m *memInode) toDirEntry(name string) Entry {
 func (m *Mem) Stat(name string) (Entry, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	err := m.failIfPowerOffLocked()
-	var n *memInode
+	var inode *memInode
 	if err == nil {
-		n, err = m.resolvePathLocked(name, true, 0)
+		inode, err = m.resolvePathLocked(name, true, 0)
 	}
 	if err != nil {
 		return Entry{}, newPathError("stat", name, err)
 	}
-	return n.toDirEntry(path.Base(cleanPath(name))), nil
+	return inode.toDirEntry(path.Base(cleanPath(name))), nil
 }
 
 // SyncDir makes a directory's entries durable.
 func (m *Mem) SyncDir(dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	err := m.failIfPowerOffLocked()
-	var d *memInode
+	var inode *memInode
 	if err == nil {
-		d, err = m.resolvePathLocked(dir, true, 0)
+		inode, err = m.resolvePathLocked(dir, true, 0)
 	}
-	if err == nil && !d.dir {
+	if err == nil && !inode.dir {
 		err = syscall.ENOTDIR
 	}
 	if err == nil {
-		err = m.syncDirLocked(d)
+		err = m.syncDirLocked(inode)
 	}
 	if err != nil {
 		return newPathError("syncdir", dir, err)
@@ -415,22 +440,24 @@ func (m *Mem) Publish(name string, write func(w io.Writer) error) error {
 func (m *Mem) Lock(name string) (io.Closer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	err := m.failIfPowerOffLocked()
-	var n *memInode
+	var inode *memInode
 	if err == nil {
-		n, err = m.lookupLocked(name)
+		inode, err = m.lookupLocked(name)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		n, err = m.createLocked(name)
+		inode, err = m.createLocked(name)
 	}
-	if err == nil && m.locks[n] {
+	if err == nil && m.locks[inode] {
 		err = ErrLocked
 	}
 	if err != nil {
 		return nil, newPathError("lock", name, err)
 	}
-	m.locks[n] = true
-	return &memLock{m: m, n: n, name: name}, nil
+
+	m.locks[inode] = true
+	return &memLock{m: m, n: inode, name: name}, nil
 }
 
 type memLock struct {
@@ -461,9 +488,10 @@ func (m *Mem) Usage(name string) (Usage, error) {
 	if _, err := m.resolvePathLocked(name, true, 0); err != nil {
 		return Usage{}, newPathError("statfs", name, err)
 	}
-	c := m.capacity
-	if c == 0 {
-		c = 1 << 40
+
+	capacity := m.capacity
+	if capacity == 0 {
+		capacity = 1 << 40
 	}
-	return Usage{Capacity: c, Free: max(0, c-m.used)}, nil
+	return Usage{Capacity: capacity, Free: max(0, capacity-m.used)}, nil
 }

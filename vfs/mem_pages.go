@@ -22,12 +22,13 @@ func (im *pagedBytes) readAt(p []byte, off int64) int {
 	if off >= im.size {
 		return 0
 	}
+
 	p = p[:min(int64(len(p)), im.size-off)]
 	for done := 0; done < len(p); {
-		i, in := pageIndexAndOffset(off + int64(done))
-		dst := p[done:min(len(p), done+pageSize-in)]
+		i, inPage := pageIndexAndOffset(off + int64(done))
+		dst := p[done:min(len(p), done+pageSize-inPage)]
 		if pg := im.pages[i]; pg != nil {
-			copy(dst, pg.b[in:])
+			copy(dst, pg.b[inPage:])
 		} else {
 			clear(dst)
 		}
@@ -39,10 +40,10 @@ func (im *pagedBytes) readAt(p []byte, off int64) int {
 func (im *pagedBytes) writeAt(p []byte, off int64) {
 	im.grow(off + int64(len(p)))
 	for len(p) > 0 {
-		i, in := pageIndexAndOffset(off)
-		n := min(len(p), pageSize-in)
+		i, inPage := pageIndexAndOffset(off)
+		n := min(len(p), pageSize-inPage)
 		if im.pages[i] != nil || !isAllZeroBytes(p[:n]) {
-			copy(im.writablePage(i).b[in:], p)
+			copy(im.writablePage(i).b[inPage:], p)
 		}
 		p, off = p[n:], off+int64(n)
 	}
@@ -67,11 +68,12 @@ func (im *pagedBytes) truncate(size int64) {
 		im.grow(size)
 		return
 	}
+
 	im.size = size
-	i, in := pageIndexAndOffset(size)
-	if in > 0 {
+	i, inPage := pageIndexAndOffset(size)
+	if inPage > 0 {
 		if im.pages[i] != nil {
-			clear(im.writablePage(i).b[in:])
+			clear(im.writablePage(i).b[inPage:])
 		}
 		i++
 	}

@@ -17,54 +17,59 @@ func (m *Mem) lookupLocked(name string) (*memInode, error) {
 // in the last component is followed only if follow is set. depth counts the links followed, to stop
 // cycles.
 func (m *Mem) resolvePathLocked(name string, follow bool, depth int) (*memInode, error) {
-	n := m.root
+	inode := m.root
 	name = cleanPath(name)
-	if r := m.opened; r != nil {
-		if r.closed.Load() {
+	if root := m.opened; root != nil {
+		if root.closed.Load() {
 			return nil, fs.ErrClosed
 		}
-		below, ok := cutDir(name, r.dir)
+		below, ok := cutDir(name, root.dir)
 		if !ok {
 			return nil, errOutsideRoot
 		}
-		n, name = r.inode, cleanPath(below)
+		inode, name = root.inode, cleanPath(below)
 	}
+
 	rest := name[1:]
-	at := ""
+	walked := ""
 	for rest != "" {
 		var part string
 		part, rest, _ = strings.Cut(rest, "/")
-		if !n.dir {
+		if !inode.dir {
 			return nil, syscall.ENOTDIR
 		}
-		n = n.entries[part]
-		if n == nil {
+		inode = inode.entries[part]
+		if inode == nil {
 			return nil, fs.ErrNotExist
 		}
-		at = name[:len(at)+1+len(part)]
-		if n.link != "" {
-			if m.opened != nil || depth > 40 || rest == "" && !follow {
+
+		walked = name[:len(walked)+1+len(part)]
+		if inode.link != "" {
+			isLast := rest == ""
+			if m.opened != nil || depth > 40 || isLast && !follow {
 				return nil, ErrLink
 			}
 			var err error
-			if n, err = m.resolvePathLocked(path.Join(path.Dir(at), n.link), true, depth+1); err != nil {
+			target := path.Join(path.Dir(walked), inode.link)
+			if inode, err = m.resolvePathLocked(target, true, depth+1); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return n, nil
+	return inode, nil
 }
 
 // Symlink creates a symbolic link, so that tests can simulate an attack by a local user.
 func (m *Mem) Symlink(target, name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, base, err := m.lookupParentLocked(name)
-	if err == nil && d.entries[base] != nil {
+
+	parent, base, err := m.lookupParentLocked(name)
+	if err == nil && parent.entries[base] != nil {
 		err = fs.ErrExist
 	}
 	if err == nil {
-		err = m.addDirEntryLocked(d, base, &memInode{link: target})
+		err = m.addDirEntryLocked(parent, base, &memInode{link: target})
 	}
 	if err != nil {
 		return newPathError("symlink", name, err)
@@ -76,18 +81,19 @@ func (m *Mem) Symlink(target, name string) error {
 func (m *Mem) OpenRoot(dir string) (Root, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	r := &memRoot{dir: cleanPath(dir)}
+
+	root := &memRoot{dir: cleanPath(dir)}
 	err := m.failIfPowerOffLocked()
 	if err == nil {
-		r.inode, err = m.resolvePathLocked(dir, true, 0)
+		root.inode, err = m.resolvePathLocked(dir, true, 0)
 	}
-	if err == nil && !r.inode.dir {
+	if err == nil && !root.inode.dir {
 		err = syscall.ENOTDIR
 	}
 	if err != nil {
 		return Root{}, newPathError("protect", dir, err)
 	}
-	return Root{FS: &Mem{memDisk: m.memDisk, opened: r}, Closer: r}, nil
+	return Root{FS: &Mem{memDisk: m.memDisk, opened: root}, Closer: root}, nil
 }
 
 // memRoot is a directory that Mem.OpenRoot has opened.

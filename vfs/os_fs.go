@@ -64,6 +64,7 @@ func (r *osRoot) withPath(name string, do func(osPath) error) error {
 	if !ok {
 		return errOutsideRoot
 	}
+
 	raw, err := r.handle.SyscallConn()
 	if err != nil {
 		return err
@@ -129,14 +130,15 @@ func (o osFS) MkdirAll(dir string) error {
 	if o.root == nil {
 		return o.mkdirAllOnTrustedPath(filepath.Clean(dir))
 	}
+
 	rest, ok := cutDir(cleanName(dir), o.root.dir)
 	if !ok {
 		return newPathError("mkdir", dir, errOutsideRoot)
 	}
-	at := o.root.dir
+	current := o.root.dir
 	for part := range strings.SplitSeq(rest, "/") {
-		at = filepath.Join(at, part)
-		if err := o.mkdir(at, o.perm); err != nil {
+		current = filepath.Join(current, part)
+		if err := o.mkdir(current, o.perm); err != nil {
 			return err
 		}
 	}
@@ -145,18 +147,20 @@ func (o osFS) MkdirAll(dir string) error {
 
 // mkdir creates dir, unless it exists, and syncs its parent, which must exist.
 func (o osFS) mkdir(dir string, perm fs.FileMode) error {
-	switch st, err := o.Stat(dir); {
+	switch entry, err := o.Stat(dir); {
 	case errors.Is(err, ErrLink):
 		return newPathError("mkdir", dir, ErrLink)
-	case st.Dir:
+	case entry.Dir:
 		return nil
 	case err == nil:
 		return newPathError("mkdir", dir, syscall.ENOTDIR)
 	}
+
 	err := o.withPath("mkdir", dir, func(p osPath) error { return p.mkdir(perm) })
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
+
 	if o.volatile {
 		return nil
 	}
@@ -180,17 +184,18 @@ func (o osFS) openDir(op, dir string) (*os.File, error) {
 }
 
 func (o osFS) ReadDir(dir string) ([]Entry, error) {
-	d, err := o.openDir("readdir", dir)
+	handle, err := o.openDir("readdir", dir)
 	if err != nil {
 		return nil, err
 	}
-	defer d.Close()
-	list, err := d.ReadDir(-1)
+	defer handle.Close()
+
+	list, err := handle.ReadDir(-1)
 	if err != nil {
 		return nil, err
 	}
 	slices.SortFunc(list, func(a, b os.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
-	return statDirEntries(d, list)
+	return statDirEntries(handle, list)
 }
 
 func (o osFS) Stat(name string) (e Entry, err error) {
@@ -212,22 +217,24 @@ func (o osFS) Usage(name string) (u Usage, err error) {
 // Lock takes a kernel file lock, which ends with the process, so a crash does not block a restart.
 // It writes "pid@host" into the file so that another process can name the holder.
 func (o osFS) Lock(name string) (io.Closer, error) {
-	f, err := o.openFile("lock", name, os.O_RDWR|os.O_CREATE|nonBlock, o.perm&0o666)
+	file, err := o.openFile("lock", name, os.O_RDWR|os.O_CREATE|nonBlock, o.perm&0o666)
 	if err != nil {
 		return nil, err
 	}
-	info, err := f.Stat()
+
+	info, err := file.Stat()
 	if err == nil {
 		err = checkLockFile(info)
 	}
 	if err != nil {
-		_ = f.Close()
+		_ = file.Close()
 		return nil, &fs.PathError{Op: "lock", Path: name, Err: err}
 	}
-	if err := flock(f); err != nil {
+
+	if err := flock(file); err != nil {
 		holder := make([]byte, 256)
-		n, _ := f.ReadAt(holder, 0)
-		_ = f.Close()
+		n, _ := file.ReadAt(holder, 0)
+		_ = file.Close()
 		if err != ErrLocked {
 			return nil, &fs.PathError{Op: "lock", Path: name, Err: err}
 		}
@@ -236,13 +243,14 @@ func (o osFS) Lock(name string) (io.Closer, error) {
 		}
 		return nil, &fs.PathError{Op: "lock", Path: name, Err: err}
 	}
+
+	// The holder's name is informational, so errors are ignored.
 	host, _ := os.Hostname()
-	me := fmt.Sprintf("%d@%s\n", os.Getpid(), host)
-	if err := f.Truncate(0); err == nil {
-		_, err = f.WriteAt([]byte(me), 0) // the holder's name is informational, so errors are ignored
-		_ = err
+	self := fmt.Sprintf("%d@%s\n", os.Getpid(), host)
+	if err := file.Truncate(0); err == nil {
+		_, _ = file.WriteAt([]byte(self), 0)
 	}
-	return lockedFile{f, info}, nil
+	return lockedFile{file, info}, nil
 }
 
 // lockedFile is a file on which this process holds a lock.

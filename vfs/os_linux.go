@@ -34,22 +34,26 @@ func (f osFile) withFD(do func(fd int) error) error {
 	if err != nil {
 		return err
 	}
-	cerr := raw.Control(func(fd uintptr) {
+
+	controlErr := raw.Control(func(fd uintptr) {
 		for {
 			if err = do(int(fd)); err != unix.EINTR {
 				return
 			}
 		}
 	})
-	if cerr != nil {
-		return cerr
+	if controlErr != nil {
+		return controlErr
 	}
 	return err
 }
 
 // hasOpenat2 reports whether openat2 works: old kernels lack it, and some containers filter it.
 var hasOpenat2 = sync.OnceValue(func() bool {
-	fd, err := unix.Openat2(unix.AT_FDCWD, "/", &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_SYMLINKS})
+	fd, err := unix.Openat2(unix.AT_FDCWD, "/", &unix.OpenHow{
+		Flags:   unix.O_PATH | unix.O_CLOEXEC,
+		Resolve: unix.RESOLVE_NO_SYMLINKS,
+	})
 	if err == nil {
 		_ = unix.Close(fd)
 	}
@@ -64,6 +68,7 @@ func (p osPath) open(displayName string, flags int, perm fs.FileMode) (*os.File,
 	if flags&unix.O_CREAT == 0 {
 		how.Mode = 0
 	}
+
 	for try := 0; ; try++ {
 		var fd int
 		var err error
@@ -72,6 +77,7 @@ func (p osPath) open(displayName string, flags int, perm fs.FileMode) (*os.File,
 		} else {
 			fd, err = unix.Openat(p.dirFD(), p.name, flags, uint32(perm))
 		}
+
 		switch {
 		case err == nil:
 			return os.NewFile(uintptr(fd), displayName), nil

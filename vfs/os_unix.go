@@ -40,6 +40,7 @@ func (p osPath) remove() error {
 	if err != unix.EISDIR && err != unix.EPERM { // what Linux and the BSDs return for a directory
 		return err
 	}
+
 	dirErr := retryIfInterrupted(func() error { return unix.Unlinkat(p.dirFD(), p.name, unix.AT_REMOVEDIR) })
 	if dirErr == unix.ENOTDIR {
 		return err
@@ -58,45 +59,52 @@ func (p osPath) stat(base string) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	e := Entry{Name: base, ModTime: time.Unix(st.Mtim.Unix())}
+
+	entry := Entry{Name: base, ModTime: time.Unix(st.Mtim.Unix())}
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFLNK:
 		return Entry{}, ErrLink
 	case unix.S_IFDIR:
-		e.Dir = true
+		entry.Dir = true
 	default:
-		e.Size = st.Size
+		entry.Size = st.Size
 	}
-	return e, nil
+	return entry, nil
 }
 
-// statDirEntries returns the metadata of the open directory d's entries, omitting any just removed.
-// It uses fstatat, because resolving each full path would double the time to list a volume.
-func statDirEntries(d *os.File, list []os.DirEntry) ([]Entry, error) {
+// statDirEntries returns the metadata of the entries of the open directory dir, omitting any just
+// removed. It uses fstatat, because resolving each full path would double the time to list a volume.
+func statDirEntries(dir *os.File, list []os.DirEntry) ([]Entry, error) {
 	entries := make([]Entry, 0, len(list))
-	raw, err := d.SyscallConn()
+	raw, err := dir.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
-	cerr := raw.Control(func(fd uintptr) {
+
+	controlErr := raw.Control(func(fd uintptr) {
 		for _, e := range list {
 			if e.IsDir() {
 				entries = append(entries, Entry{Name: e.Name(), Dir: true})
 				continue
 			}
+
 			var st unix.Stat_t
-			switch serr := unix.Fstatat(int(fd), e.Name(), &st, unix.AT_SYMLINK_NOFOLLOW); serr {
+			switch statErr := unix.Fstatat(int(fd), e.Name(), &st, unix.AT_SYMLINK_NOFOLLOW); statErr {
 			case nil:
-				entries = append(entries, Entry{Name: e.Name(), Size: st.Size, ModTime: time.Unix(st.Mtim.Unix())})
-			case unix.ENOENT:
+				entries = append(entries, Entry{
+					Name:    e.Name(),
+					Size:    st.Size,
+					ModTime: time.Unix(st.Mtim.Unix()),
+				})
+			case unix.ENOENT: // the entry was removed after the directory was read
 			default:
-				err = &fs.PathError{Op: "stat", Path: filepath.Join(d.Name(), e.Name()), Err: serr}
+				err = &fs.PathError{Op: "stat", Path: filepath.Join(dir.Name(), e.Name()), Err: statErr}
 				return
 			}
 		}
 	})
-	if cerr != nil {
-		return nil, cerr
+	if controlErr != nil {
+		return nil, controlErr
 	}
 	return entries, err
 }

@@ -37,6 +37,7 @@ func (p osPath) stat(base string) (Entry, error) {
 	if info.Mode()&fs.ModeSymlink != 0 {
 		return Entry{}, ErrLink
 	}
+
 	e := entryFromInfo(info)
 	e.Name = base
 	return e, nil
@@ -57,6 +58,7 @@ func statDirEntries(_ *os.File, list []os.DirEntry) ([]Entry, error) {
 			entries = append(entries, Entry{Name: d.Name(), Dir: true})
 			continue
 		}
+
 		info, err := d.Info()
 		if os.IsNotExist(err) {
 			continue // the entry was removed after the directory was read
@@ -77,15 +79,17 @@ func (p osPath) open(displayName string, flags int, _ fs.FileMode) (*os.File, er
 	if flags&os.O_RDWR != 0 {
 		access |= windows.GENERIC_WRITE
 	}
-	how := uint32(windows.OPEN_EXISTING)
+	disposition := uint32(windows.OPEN_EXISTING)
 	switch {
 	case flags&os.O_EXCL != 0:
-		how = windows.CREATE_NEW
+		disposition = windows.CREATE_NEW
 	case flags&os.O_CREATE != 0:
-		how = windows.OPEN_ALWAYS
+		disposition = windows.OPEN_ALWAYS
 	}
+
 	for try := 0; ; try++ {
-		h, err := createFile(path, access, how, windows.FILE_FLAG_OPEN_REPARSE_POINT|windows.FILE_FLAG_BACKUP_SEMANTICS)
+		const attributes = windows.FILE_FLAG_OPEN_REPARSE_POINT | windows.FILE_FLAG_BACKUP_SEMANTICS
+		h, err := createFile(path, access, disposition, attributes)
 		if err == nil {
 			if err = rejectReparsePoint(h); err == nil {
 				return os.NewFile(uintptr(h), displayName), nil
@@ -93,6 +97,7 @@ func (p osPath) open(displayName string, flags int, _ fs.FileMode) (*os.File, er
 			_ = windows.CloseHandle(h)
 			return nil, err
 		}
+
 		if errors.Is(err, windows.ERROR_PATH_NOT_FOUND) && hasFileAncestor(path) {
 			return nil, syscall.ENOTDIR
 		}
@@ -148,10 +153,12 @@ func moveFile(oldName, newName string) error {
 	if err != nil {
 		return err
 	}
+
 	err = windows.MoveFileEx(from, &to[0], windows.MOVEFILE_REPLACE_EXISTING|windows.MOVEFILE_WRITE_THROUGH)
 	if err != windows.ERROR_ACCESS_DENIED && err != windows.ERROR_SHARING_VIOLATION {
 		return err
 	}
+
 	if st, serr := os.Stat(newName); serr != nil || st.IsDir() {
 		return err
 	}
@@ -178,18 +185,22 @@ func renameWithPOSIXSemantics(oldName, newName string) error {
 	if err != nil {
 		return err
 	}
+
 	info := renameInfo{flags: windows.FILE_RENAME_REPLACE_IF_EXISTS | windows.FILE_RENAME_POSIX_SEMANTICS}
 	if len(to) > len(info.name) {
 		return windows.ERROR_FILENAME_EXCED_RANGE
 	}
 	copy(info.name[:], to)
 	info.length = uint32(len(to)-1) * 2
-	h, err := createFile(oldName, windows.DELETE|windows.SYNCHRONIZE, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
+
+	h, err := createFile(oldName, windows.DELETE|windows.SYNCHRONIZE,
+		windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
 	if err != nil {
 		return err
 	}
 	defer windows.CloseHandle(h)
-	return windows.SetFileInformationByHandle(h, windows.FileRenameInfoEx, (*byte)(unsafe.Pointer(&info)), uint32(unsafe.Sizeof(info)))
+	return windows.SetFileInformationByHandle(h, windows.FileRenameInfoEx,
+		(*byte)(unsafe.Pointer(&info)), uint32(unsafe.Sizeof(info)))
 }
 
 // SyncDir flushes the directory's handle, which on NTFS writes the metadata log. On file systems
@@ -198,14 +209,17 @@ func renameWithPOSIXSemantics(oldName, newName string) error {
 func (o osFS) SyncDir(dir string) error { return o.withPath("sync", dir, osPath.syncDir) }
 
 func (p osPath) syncDir() error {
-	h, err := createFile(p.fullPath(), windows.GENERIC_READ|windows.GENERIC_WRITE, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
+	h, err := createFile(p.fullPath(), windows.GENERIC_READ|windows.GENERIC_WRITE,
+		windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
 	if err != nil {
 		return err
 	}
+
 	err = windows.FlushFileBuffers(h)
 	if cerr := windows.CloseHandle(h); err == nil {
 		err = cerr
 	}
+
 	switch err {
 	case nil, windows.ERROR_INVALID_FUNCTION, windows.ERROR_NOT_SUPPORTED, windows.ERROR_ACCESS_DENIED:
 		return nil
@@ -217,7 +231,8 @@ func (p osPath) syncDir() error {
 // is refused the lock must still be able to read who holds it.
 func flock(f *os.File) error {
 	at := windows.Overlapped{OffsetHigh: 1 << 30}
-	err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &at)
+	const flags = windows.LOCKFILE_EXCLUSIVE_LOCK | windows.LOCKFILE_FAIL_IMMEDIATELY
+	err := windows.LockFileEx(windows.Handle(f.Fd()), flags, 0, 1, 0, &at)
 	if err == windows.ERROR_LOCK_VIOLATION || err == windows.ERROR_IO_PENDING {
 		return ErrLocked
 	}
@@ -234,6 +249,7 @@ func (p osPath) usage() (Usage, error) {
 	if !st.Dir {
 		dir = filepath.Dir(dir)
 	}
+
 	name, err := windows.UTF16PtrFromString(dir)
 	if err != nil {
 		return Usage{}, err
@@ -341,6 +357,7 @@ func (osFS) secureDir(dir string) (handle *os.File, warning string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
+
 	info, err := os.Lstat(resolved)
 	if err != nil {
 		return nil, "", err

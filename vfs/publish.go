@@ -23,6 +23,7 @@ func PublishWith(f FS, name, temp string, write func(w io.Writer) error) error {
 	if err != nil {
 		return err
 	}
+
 	err = write(&sequentialWriter{file: file})
 	if err == nil {
 		err = file.Sync()
@@ -30,6 +31,7 @@ func PublishWith(f FS, name, temp string, write func(w io.Writer) error) error {
 	if cerr := file.Close(); err == nil {
 		err = cerr
 	}
+
 	if err == nil {
 		err = f.Rename(temp, name)
 	}
@@ -37,6 +39,7 @@ func PublishWith(f FS, name, temp string, write func(w io.Writer) error) error {
 		_ = f.Remove(temp) // best effort; RemoveStaleTempFiles deletes any leftover file
 		return err
 	}
+
 	return f.SyncDir(path.Dir(name))
 }
 
@@ -56,6 +59,7 @@ func RemoveStaleTempFiles(f FS, dir string, baseNames ...string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		if e.Dir || !isTempFileName(e.Name, baseNames) {
 			continue
@@ -99,6 +103,7 @@ func ReadFile(f FS, name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
+
 	size, err := file.Size()
 	if err != nil {
 		return nil, err
@@ -106,12 +111,13 @@ func ReadFile(f FS, name string, limit int64) ([]byte, error) {
 	if size > limit {
 		return nil, fmt.Errorf("vfs: %s has %d bytes, over the limit of %d", name, size, limit)
 	}
-	b := make([]byte, size)
-	n, err := file.ReadAt(b, 0)
+
+	content := make([]byte, size)
+	n, err := file.ReadAt(content, 0)
 	if err == io.EOF {
 		err = nil
 	}
-	return b[:n], err
+	return content[:n], err
 }
 
 // ReadFull fills b from offset off. It returns io.ErrUnexpectedEOF if the file is too short.

@@ -25,22 +25,26 @@ func (o osFS) Publish(name string, write func(w io.Writer) error) (err error) {
 			err = cerr
 		}
 	}()
+
 	// Reuse the open directory, since resolving its path again could follow a symbolic link.
 	dirPath := pathOfOpenDir(dir)
-	if o.root != nil && dirPath == dir.Name() { // renameio needs a path, and a mount could redirect this one
+	if o.root != nil && dirPath == dir.Name() {
+		// The library needs a path, and a mount could redirect this one.
 		return publishInSteps(o, name, write)
 	}
-	f, err := createTempFileWithRetry(dirPath, filepath.Base(name), o)
+
+	temp, err := createTempFileWithRetry(dirPath, filepath.Base(name), o)
 	if err != nil {
 		return err
 	}
 	// Remove the temporary file unless it was renamed. The error is ignored, so that it cannot look
 	// like a failure of Publish; RemoveStaleTempFiles removes any leftover.
-	defer func() { _ = f.Cleanup() }()
-	if err := write(f); err != nil {
+	defer func() { _ = temp.Cleanup() }()
+
+	if err := write(temp); err != nil {
 		return err
 	}
-	if err := f.CloseAtomicallyReplace(); err != nil {
+	if err := temp.CloseAtomicallyReplace(); err != nil {
 		return err
 	}
 	return dir.Sync()
@@ -58,9 +62,10 @@ func pathOfOpenDir(dir *os.File) string {
 	return dir.Name()
 }
 
-func createTempFileWithRetry(dir, base string, s osFS) (*renameio.PendingFile, error) {
+func createTempFileWithRetry(dir, base string, o osFS) (*renameio.PendingFile, error) {
 	for try := 0; ; try++ {
-		f, err := renameio.NewPendingFile(filepath.Join(dir, base), renameio.WithTempDir(dir), renameio.WithPermissions(s.perm&0o666))
+		f, err := renameio.NewPendingFile(filepath.Join(dir, base),
+			renameio.WithTempDir(dir), renameio.WithPermissions(o.perm&0o666))
 		if err == nil || !waitIfOutOfFDs(err, try) {
 			return f, err
 		}

@@ -84,10 +84,12 @@ func (l *RootLock) CheckPath() error {
 	if l == nil {
 		return fs.ErrClosed
 	}
+
 	linked, err := l.IsLinked()
 	if linked {
 		return nil
 	}
+
 	// The directory that has taken over the path may belong to another user.
 	if err != nil && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) {
 		return err

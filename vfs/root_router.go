@@ -40,6 +40,7 @@ func (r *rootRouter) OpenRoot(dir string) (Root, error) {
 	if err != nil {
 		return Root{}, err
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	dir = cleanName(dir)
@@ -56,6 +57,7 @@ func (r *rootRouter) findRoot(name string) (found *routedRoot) {
 	name = cleanName(name)
 	r.mu.RLock()
 	defer r.mu.RUnlock()
+
 	longest := 0
 	for dir, root := range r.roots {
 		if _, ok := cutDir(name, dir); ok && len(dir) > longest {

@@ -11,16 +11,20 @@ func (o osFS) OpenRoot(dir string) (Root, error) {
 	if o.root != nil {
 		return Root{}, newPathError("open", dir, errors.ErrUnsupported)
 	}
+
 	dir = filepath.Clean(dir)
 	handle, warning, err := o.secureDir(dir)
 	if err != nil {
 		return Root{}, err
 	}
+
 	if !hasFileModes {
-		warning = "access to " + dir + " is governed by its access control list: this system has no permission modes"
+		warning = "access to " + dir + " is governed by its access control list: " +
+			"this system has no permission modes"
 	} else if warning != "" {
 		warning += ", so another directory could be substituted for " + dir
 	}
+
 	o.root = &osRoot{dir: cleanName(dir), handle: handle}
 	return Root{FS: o, Closer: handle, Warning: warning}, nil
 }

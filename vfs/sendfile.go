@@ -24,6 +24,8 @@ func Sendfile(conn net.Conn, f File, off, n int64) int64 {
 	if _, err := own.Seek(off, io.SeekStart); err != nil {
 		return 0
 	}
-	sent, _ := conn.(*net.TCPConn).ReadFrom(&io.LimitedReader{R: own.File, N: n}) // ignore the error: the caller's fallback write will report it
+
+	// Ignore the error: the caller's fallback write will report it.
+	sent, _ := conn.(*net.TCPConn).ReadFrom(&io.LimitedReader{R: own.File, N: n})
 	return sent
 }

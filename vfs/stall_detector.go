@@ -147,6 +147,7 @@ func (d *StallDetector) Responds(f FS, dir string) bool {
 	if d.IsSuspect() {
 		return false
 	}
+
 	done := make(chan error, 1)
 	go func() { done <- WriteProbeFile(f, dir) }()
 	select {
@@ -163,6 +164,7 @@ func WriteProbeFile(f FS, dir string) error {
 	if err := f.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	file, err := f.Create(name)
 	if err == nil {
 		if _, err = file.WriteAt([]byte("probe"), 0); err == nil {
@@ -172,6 +174,7 @@ func WriteProbeFile(f FS, dir string) error {
 			err = cerr
 		}
 	}
+
 	if rerr := f.Remove(name); err == nil {
 		err = rerr
 	}
@@ -203,7 +206,9 @@ func (d *StallDetector) Reset() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.recovered {
-		d.err, d.recovered, d.stalled = nil, false, make(chan struct{})
+		d.err = nil
+		d.recovered = false
+		d.stalled = make(chan struct{})
 		d.suspect.Store(false)
 	}
 }
@@ -214,6 +219,7 @@ func Await[T any](d *StallDetector, f func() (T, error)) (T, error) {
 	if d == nil {
 		return f()
 	}
+
 	d.mu.Lock()
 	stalled, err := d.stalled, d.err
 	d.mu.Unlock()
@@ -221,6 +227,7 @@ func Await[T any](d *StallDetector, f func() (T, error)) (T, error) {
 	if err != nil {
 		return zero, err
 	}
+
 	done := make(chan opResult[T], 1)
 	go func() {
 		value, err := f()
@@ -250,11 +257,13 @@ func (d *StallDetector) beginOp(kind opKind) (runningOp, error) {
 	if d.err != nil {
 		return runningOp{}, d.err
 	}
-	if list := d.running[kind]; len(list) > 0 && list[len(list)-1].tick == d.now {
-		list[len(list)-1].count++
+
+	if cohorts := d.running[kind]; len(cohorts) > 0 && cohorts[len(cohorts)-1].tick == d.now {
+		cohorts[len(cohorts)-1].count++
 	} else {
-		d.running[kind] = append(list, opCohort{tick: d.now, count: 1})
+		d.running[kind] = append(cohorts, opCohort{tick: d.now, count: 1})
 	}
+
 	d.pending++
 	d.scheduleTickLocked()
 	return runningOp{kind: kind, tick: d.now, stalled: d.stalled}, nil
@@ -264,26 +273,31 @@ func (d *StallDetector) beginOp(kind opKind) (runningOp, error) {
 func (d *StallDetector) endOp(op runningOp, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	list := d.running[op.kind]
-	i := len(list) - 1
-	for list[i].tick != op.tick {
+
+	cohorts := d.running[op.kind]
+	i := len(cohorts) - 1
+	for cohorts[i].tick != op.tick {
 		i--
 	}
-	if list[i].count--; list[i].count == 0 {
-		d.running[op.kind] = slices.Delete(list, i, i+1)
+	cohorts[i].count--
+	if cohorts[i].count == 0 {
+		d.running[op.kind] = slices.Delete(cohorts, i, i+1)
 	}
+
 	switch {
-	case err != nil:
+	case err != nil: // a failed operation is no progress
 	case d.now-op.tick >= slowTicks:
 		d.progress = [numOpKinds]int64{d.now, d.now, d.now}
 	case op.kind != opOther:
 		d.progress[op.kind] = d.now
 	}
+
 	d.decrementPendingLocked()
 }
 
 func (d *StallDetector) decrementPendingLocked() {
-	if d.pending--; d.pending == 0 && d.err != nil {
+	d.pending--
+	if d.pending == 0 && d.err != nil {
 		go d.finishRecovery()
 	}
 }
@@ -292,6 +306,7 @@ func (d *StallDetector) scheduleTickLocked() {
 	if d.ticking {
 		return
 	}
+
 	d.ticking = true
 	if d.opt.Timer != nil {
 		d.opt.Timer.AfterFunc(d.opt.Timeout/ticksPerTimeout, d.tick)
@@ -303,11 +318,11 @@ func (d *StallDetector) scheduleTickLocked() {
 // countBlockedTicksLocked returns the longest time for which an operation has waited without
 // progress.
 func (d *StallDetector) countBlockedTicksLocked() (longest int64) {
-	for kind, list := range d.running {
-		if len(list) == 0 {
+	for kind, cohorts := range d.running {
+		if len(cohorts) == 0 {
 			continue
 		}
-		since := list[0].tick
+		since := cohorts[0].tick
 		if d.now-since <= maxOpTicks {
 			since = max(since, d.progress[kind])
 		}
@@ -323,9 +338,11 @@ func (d *StallDetector) isOverdueLocked(ticks int64) bool { return d.countBlocke
 func (d *StallDetector) tick() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	d.now++
 	d.suspect.Store(d.isOverdueLocked(slowTicks))
 	giveUp := d.isOverdueLocked(ticksPerTimeout)
+
 	if giveUp && d.opt.CanBypass != nil {
 		d.mu.Unlock()
 		canBypass := d.opt.CanBypass()
@@ -334,6 +351,7 @@ func (d *StallDetector) tick() {
 		giveUp = canBypass && !d.wasNeeded && d.isOverdueLocked(ticksPerTimeout)
 		d.wasNeeded = !canBypass
 	}
+
 	d.ticking = false
 	if !giveUp {
 		if d.pending > 0 {
@@ -341,10 +359,12 @@ func (d *StallDetector) tick() {
 		}
 		return
 	}
+
 	err := d.newStallError()
 	d.err = err
 	close(d.stalled)
 	if d.opt.OnStall != nil {
+		// Count OnStall as pending, so that OnRecover cannot be called before it has returned.
 		d.pending++
 		d.mu.Unlock()
 		d.opt.OnStall(err)
@@ -362,6 +382,7 @@ func (d *StallDetector) releaseLater(release func()) {
 		d.deferred = append(d.deferred, release)
 	}
 	d.mu.Unlock()
+
 	if !blocked {
 		release()
 	}
@@ -379,6 +400,7 @@ func (d *StallDetector) finishRecovery() {
 	}
 	d.deferred, d.recovered = nil, true
 	d.mu.Unlock()
+
 	if d.opt.OnRecover != nil {
 		d.opt.OnRecover()
 	}
@@ -405,6 +427,7 @@ func finishOp[T any](d *StallDetector, op runningOp, f func() (T, error)) (T, er
 		d.endOp(op, err)
 		return value, err
 	}
+
 	done := make(chan opResult[T])
 	go func() {
 		value, err := f()
@@ -417,6 +440,7 @@ func finishOp[T any](d *StallDetector, op runningOp, f func() (T, error)) (T, er
 			d.endOp(op, err)
 		}
 	}()
+
 	select {
 	case r := <-done:
 		d.endOp(op, r.err)

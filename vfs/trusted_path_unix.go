@@ -39,7 +39,9 @@ func resolveTrustedDir(op, dir string, perm fs.FileMode) (*pathWalker, error) {
 	return resolveTrustedDirWithSync(op, dir, perm, (*os.File).Sync)
 }
 
-func resolveTrustedDirWithSync(op, dir string, perm fs.FileMode, sync func(*os.File) error) (w *pathWalker, err error) {
+func resolveTrustedDirWithSync(
+	op, dir string, perm fs.FileMode, sync func(*os.File) error,
+) (w *pathWalker, err error) {
 	full := path.Clean(dir)
 	if !path.IsAbs(full) {
 		// Use syscall.Getwd, because os.Getwd may return a path with symbolic links.
@@ -49,6 +51,7 @@ func resolveTrustedDirWithSync(op, dir string, perm fs.FileMode, sync func(*os.F
 		}
 		full = path.Join(wd, full)
 	}
+
 	w = &pathWalker{fd: -1, sync: sync}
 	if err = w.enterRoot(); err == nil {
 		err = w.walkPathComponents(full, perm)
@@ -71,6 +74,7 @@ func (w *pathWalker) close() {
 func (w *pathWalker) enterDir(fd int, dirPath string) error {
 	w.close()
 	w.fd, w.path = fd, dirPath
+
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return err
@@ -105,6 +109,7 @@ func (w *pathWalker) walkPathComponents(dirPath string, createPerm fs.FileMode) 
 			if links > maxLinks {
 				return syscall.ELOOP
 			}
+
 			target, err := w.readLink(name)
 			if err != nil {
 				return err
@@ -119,6 +124,7 @@ func (w *pathWalker) walkPathComponents(dirPath string, createPerm fs.FileMode) 
 		case st.Mode&unix.S_IFMT != unix.S_IFDIR:
 			return syscall.ENOTDIR
 		}
+
 		if weakness := w.describeTamperingRisk(); weakness != "" {
 			w.weakness = weakness
 		}
@@ -126,6 +132,7 @@ func (w *pathWalker) walkPathComponents(dirPath string, createPerm fs.FileMode) 
 		if err != nil {
 			return mapSymlinkError(err)
 		}
+
 		worldWritable := w.isWorldWritable()
 		if err := w.enterDir(fd, path.Join(w.path, name)); err != nil {
 			return err
@@ -164,24 +171,29 @@ func (w *pathWalker) statAndCheckOwner(name string) (st unix.Stat_t, err error) 
 	if err := unix.Fstatat(w.fd, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return st, err
 	}
-	at, uid := path.Join(w.path, name), int(st.Uid)
+
+	entryPath, uid := path.Join(w.path, name), int(st.Uid)
 	if st.Mode&unix.S_IFMT != unix.S_IFLNK {
 		if w.isWorldWritable() && !isTrustedUID(uid) {
-			return st, untrustedOwnerError(at, uid)
+			return st, untrustedOwnerError(entryPath, uid)
 		}
 		return st, nil
 	}
+
 	if !isTrustedUID(uid) {
-		return st, fmt.Errorf("%s is a symbolic link of %s, who could change its target: remove it, or name the target itself", at, userName(uid))
+		return st, fmt.Errorf("%s is a symbolic link of %s, who could change its target: "+
+			"remove it, or name the target itself", entryPath, userName(uid))
 	}
 	if weakness := w.describeTamperingRisk(); weakness != "" {
-		return st, fmt.Errorf("%s is a symbolic link that can be replaced, since %s: use the directory that it points to", at, weakness)
+		return st, fmt.Errorf("%s is a symbolic link that can be replaced, since %s: "+
+			"use the directory that it points to", entryPath, weakness)
 	}
 	return st, nil
 }
 
 func untrustedOwnerError(entryPath string, uid int) error {
-	return fmt.Errorf("%s belongs to %s, who could replace the files that %s keeps there: remove it, or name another directory",
+	return fmt.Errorf("%s belongs to %s, who could replace the files that %s keeps there: "+
+		"remove it, or name another directory",
 		entryPath, userName(uid), userName(os.Geteuid()))
 }
 
@@ -229,6 +241,7 @@ func (o osFS) mkdirAllOnTrustedPath(dir string) error {
 	if o.volatile {
 		sync = func(*os.File) error { return nil }
 	}
+
 	w, err := resolveTrustedDirWithSync("mkdir", dir, 0o755, sync)
 	if err == nil {
 		w.close()
@@ -249,43 +262,49 @@ func CheckTrustedPath(dir string) error {
 // secureDir sets dir's mode, and rejects a directory owned by an untrusted user. It returns the
 // open directory, and a warning if another user could replace an ancestor directory.
 func (o osFS) secureDir(dir string) (handle *os.File, warning string, err error) {
-	w, err := resolveTrustedDir("protect", dir, 0)
+	walker, err := resolveTrustedDir("protect", dir, 0)
 	if err != nil {
 		return nil, "", err
 	}
-	defer w.close()
-	if !isTrustedUID(w.uid) {
-		return nil, "", &fs.PathError{Op: "protect", Path: dir, Err: fmt.Errorf(
-			"it belongs to %s, who could replace its files; this process runs as %s: change the owner, or run as that user",
-			userName(w.uid),
-			userName(os.Geteuid()),
-		)}
+	defer walker.close()
+
+	if !isTrustedUID(walker.uid) {
+		cause := fmt.Errorf("it belongs to %s, who could replace its files; this process runs as %s: "+
+			"change the owner, or run as that user", userName(walker.uid), userName(os.Geteuid()))
+		return nil, "", &fs.PathError{Op: "protect", Path: dir, Err: cause}
 	}
-	if have := fs.FileMode(w.mode) & fs.ModePerm; have != o.perm {
-		err := w.withCurrentDirOpen(func(d *os.File) error { return d.Chmod(o.perm) })
+
+	if have := fs.FileMode(walker.mode) & fs.ModePerm; have != o.perm {
+		err := walker.withCurrentDirOpen(func(d *os.File) error { return d.Chmod(o.perm) })
 		// Tolerate a failed chmod, as on a root-owned directory, if the mode is already strict
 		// enough.
 		if err != nil && have&^o.perm != 0 && !skipOwnershipChecks() {
 			return nil, "", fmt.Errorf("%s has mode %04o but must have %04o: %w", dir, have, o.perm, err)
 		}
 	}
-	handle = os.NewFile(uintptr(w.fd), w.path)
-	w.fd = -1
-	return handle, w.weakness, nil
+
+	handle = os.NewFile(uintptr(walker.fd), walker.path)
+	walker.fd = -1 // handle owns the descriptor now
+	return handle, walker.weakness, nil
 }
 
 // OpenLog opens a file for appending, creating it and its directory if needed. It rejects a path
 // that another user could have planted. The file may be a symbolic link to a terminal or a pipe.
 func OpenLog(name string, perm fs.FileMode) (*os.File, error) {
-	w, err := resolveTrustedDir("open", path.Dir(name), 0o755)
+	walker, err := resolveTrustedDir("open", path.Dir(name), 0o755)
 	if err != nil {
 		return nil, err
 	}
-	defer w.close()
-	fail := func(err error) (*os.File, error) { return nil, &fs.PathError{Op: "open", Path: name, Err: err} }
+	defer walker.close()
+
+	fail := func(err error) (*os.File, error) {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+	}
+
+	// If another process creates the file between the check and the open, check it again.
 	for base := path.Base(name); ; {
 		flags := unix.O_WRONLY | unix.O_APPEND | unix.O_NOFOLLOW
-		st, err := w.statAndCheckOwner(base)
+		st, err := walker.statAndCheckOwner(base)
 		switch {
 		case err == unix.ENOENT:
 			flags |= unix.O_CREAT | unix.O_EXCL
@@ -294,7 +313,8 @@ func OpenLog(name string, perm fs.FileMode) (*os.File, error) {
 		case st.Mode&unix.S_IFMT == unix.S_IFLNK:
 			return os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, perm)
 		}
-		fd, err := openAtWithRetry(w.fd, base, flags, uint32(perm))
+
+		fd, err := openAtWithRetry(walker.fd, base, flags, uint32(perm))
 		switch {
 		case err == nil:
 			return os.NewFile(uintptr(fd), name), nil

@@ -33,14 +33,14 @@ func (f osFile) IsLinked() (bool, error) {
 }
 
 func isNameOf(name string, file fs.FileInfo) (bool, error) {
-	now, err := os.Lstat(name)
+	current, err := os.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	return os.SameFile(file, now), nil
+	return os.SameFile(file, current), nil
 }
 
 // IsLinked reports whether the file's name still refers to this open file.
@@ -55,6 +55,6 @@ func (m *Mem) isLinked(name string, n *memInode) (bool, error) {
 	if m.stopped {
 		return true, nil // after a simulated power failure, the next write fails anyway
 	}
-	now, err := (&Mem{memDisk: m.memDisk}).lookupLocked(name) // by path, even in a Root
-	return err == nil && now == n, nil
+	current, err := (&Mem{memDisk: m.memDisk}).lookupLocked(name) // by path, even in a Root
+	return err == nil && current == n, nil
 }

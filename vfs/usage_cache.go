@@ -25,20 +25,22 @@ func (c *UsageCache) Get(query func() (Usage, error)) (Usage, error) {
 	if overdue > 0 {
 		return last, nil
 	}
+
 	done := make(chan opResult[Usage], 1)
 	isLate := false // guarded by c.mu
 	go func() {
-		u, err := query()
+		usage, err := query()
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if err == nil {
-			c.last = u
+			c.last = usage
 		}
 		if isLate {
 			c.overdue--
 		}
-		done <- opResult[Usage]{u, err}
+		done <- opResult[Usage]{usage, err}
 	}()
+
 	timer := time.NewTimer(maxUsageWait)
 	defer timer.Stop()
 	select {
@@ -46,6 +48,8 @@ func (c *UsageCache) Get(query func() (Usage, error)) (Usage, error) {
 		return r.value, r.err
 	case <-timer.C:
 	}
+
+	// The query sends its result with c.mu held, so an empty channel means that it is still running.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(done) == 0 {

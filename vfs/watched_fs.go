@@ -164,16 +164,20 @@ func (f *watchedFile) ReadAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	if !f.d.interruptible.Load() {
 		n, err := f.inner.ReadAt(p, off)
 		f.d.endOp(op, err)
 		return n, err
 	}
+
+	// Bytes in the page cache need neither a goroutine nor a private buffer.
 	cached := readCached(f.inner, p, off)
 	if cached == len(p) && cached > 0 {
 		f.d.endOp(op, nil)
 		return cached, nil
 	}
+
 	rest := p[cached:]
 	buf := privateBuffers.Get().(*[]byte)
 	*buf = slices.Grow((*buf)[:0], len(rest))[:len(rest)]
@@ -190,11 +194,13 @@ func (f *watchedFile) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	if !f.d.interruptible.Load() {
 		n, err := f.inner.WriteAt(p, off)
 		f.d.endOp(op, err)
 		return n, err
 	}
+
 	buf := privateBuffers.Get().(*[]byte)
 	*buf = append((*buf)[:0], p...)
 	n, err := finishOp(f.d, op, func() (int, error) { return f.inner.WriteAt(*buf, off) })
