@@ -44,7 +44,8 @@ func startCluster(ctx context.Context, cfg minicluster.Config, powerFailure bool
 	}
 
 	if hasHistoryWindow {
-		err = errors.New("a crash test creates its own restore points: do not set redoubt.namenode.history.window")
+		err = errors.New("a crash test creates its own restore points: " +
+			"do not set redoubt.namenode.history.window")
 	} else {
 		err = c.MakeHome(ctx)
 	}
@@ -113,12 +114,14 @@ func (c *cluster) restorePoint(ctx context.Context, point int) error {
 		return err
 	}
 
-	reply, err := c.nameNode.Rollback(ctx, c.superuser, &control.RollbackRequest{Name: formatPointName(point)})
+	request := &control.RollbackRequest{Name: formatPointName(point)}
+	reply, err := c.nameNode.Rollback(ctx, c.superuser, request)
 	if err != nil {
 		return err
 	}
 
-	// A file whose last block has grown since then stays open until DataNodes have copied a part of it.
+	// A file whose last block has grown since the crash point stays open until DataNodes have
+	// copied a part of that block.
 	if err := c.closeOpenFiles(ctx); err != nil {
 		return err
 	}
@@ -136,7 +139,8 @@ func (c *cluster) closeOpenFiles(ctx context.Context) error {
 	for began := time.Now(); !c.nameNode.RecoverAllLeases(ctx); {
 		waited := time.Since(began)
 		if waited > leaseRecoveryTimeout {
-			return fmt.Errorf("files are still open after %v; is a writer still running, or a DataNode down?", leaseRecoveryTimeout)
+			return fmt.Errorf("files are still open after %v; is a writer still running, or a DataNode down?",
+				leaseRecoveryTimeout)
 		}
 
 		for i := range c.dataNodes {

@@ -121,7 +121,8 @@ func (t *Test) checkPoints(ctx context.Context, c *cluster, history []Operation)
 		}
 
 		if i == 0 {
-			return nil, fmt.Errorf("the check fails on the job's final state, even without a crash: %w", verdict)
+			return nil, fmt.Errorf("the check fails on the job's final state, even without a crash: %w",
+				verdict)
 		}
 		failed++
 		if t.Inspect != nil {
@@ -175,7 +176,7 @@ func (t *Test) checkPoint(ctx context.Context, c *cluster, point int) (verdict, 
 // cancelGracePeriod is how long a check has to return after its context has ended.
 const cancelGracePeriod = 10 * time.Second
 
-// runCheck runs the check on a goroutine of its own, since a damaged state may make it hang or panic.
+// runCheck runs the check on its own goroutine, since a corrupt state may make it hang or panic.
 func (t *Test) runCheck(ctx context.Context, c *minicluster.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()

@@ -60,9 +60,11 @@ func describeEdit(ns *namespace.State, o op.Op) Operation {
 	case *op.Delete:
 		return Operation{Name: "delete", Paths: below(o.Parent, o.Name)}
 	case *op.Rename:
-		return Operation{Name: "rename", Paths: append(below(o.SrcParent, o.SrcName), below(o.DstParent, o.DstName)...)}
+		paths := append(below(o.SrcParent, o.SrcName), below(o.DstParent, o.DstName)...)
+		return Operation{Name: "rename", Paths: paths}
 	case *op.Concat:
-		return Operation{Name: "concat", Paths: append(listPaths(ns, o.Sources...), listPaths(ns, o.Target)...), file: o.Target}
+		paths := append(listPaths(ns, o.Sources...), listPaths(ns, o.Target)...)
+		return Operation{Name: "concat", Paths: paths, file: o.Target}
 
 	case *op.Append:
 		return onFile("append", o.File)

@@ -56,19 +56,20 @@ func addDescendants(ns *namespace.State, dir dfs.InodeID, paths map[dfs.InodeID]
 }
 
 func (f *fingerprint) hashInode(ns *namespace.State, id dfs.InodeID, path string) uint64 {
-	in, _ := ns.Inode(id)
+	inode, _ := ns.Inode(id)
 	quota, _ := ns.Quota(id)
-	h := xxhash.New()
-	fmt.Fprintln(h, path, in.Type, in.Mode, in.Owner, in.Group, in.Replication, in.EC, in.BlockSize, in.Policy)
-	fmt.Fprintf(h, "%#v %#v\n", ns.ACL(id), ns.XAttrs(id))
-	fmt.Fprintln(h, quota.NSLimit, quota.DSLimit, f.modTimes[id])
+	hash := xxhash.New()
+	fmt.Fprintln(hash, path, inode.Type, inode.Mode, inode.Owner, inode.Group,
+		inode.Replication, inode.EC, inode.BlockSize, inode.Policy)
+	fmt.Fprintf(hash, "%#v %#v\n", ns.ACL(id), ns.XAttrs(id))
+	fmt.Fprintln(hash, quota.NSLimit, quota.DSLimit, f.modTimes[id])
 
 	// A block's ID and length stand for its bytes. Those never change, because a truncate copies a
 	// block that a restore point has.
 	for _, b := range ns.Blocks(nil, id, 0, math.MaxInt64) {
 		if b.Length > 0 {
-			fmt.Fprintln(h, b.ID, b.Length)
+			fmt.Fprintln(hash, b.ID, b.Length)
 		}
 	}
-	return h.Sum64()
+	return hash.Sum64()
 }

@@ -85,35 +85,41 @@ func withoutInterception(ctx context.Context) context.Context {
 }
 
 // interceptEdit is a namenode.EditInterceptor.
-func (r *recorder) interceptEdit(ctx context.Context, o op.Op, commit namenode.CommitFunc) (result any, err error) {
-	if ctx.Value(bypassKey{}) != nil || isBookkeeping(o) {
-		return commit(ctx, o)
+func (r *recorder) interceptEdit(
+	ctx context.Context, edit op.Op, commit namenode.CommitFunc,
+) (result any, err error) {
+	if ctx.Value(bypassKey{}) != nil || isBookkeeping(edit) {
+		return commit(ctx, edit)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
 	if r.nameNode != nil {
-		result, err = r.recordEditLocked(ctx, o, commit)
+		result, err = r.recordEditLocked(ctx, edit, commit)
 	} else {
-		result, err = commit(ctx, o)
+		result, err = commit(ctx, edit)
 	}
 	if err == nil {
-		r.irreversible = cmp.Or(r.irreversible, describeIrreversibleEdit(o))
+		r.irreversible = cmp.Or(r.irreversible, describeIrreversibleEdit(edit))
 	}
 	return result, err
 }
 
-func (r *recorder) recordEditLocked(ctx context.Context, o op.Op, commit namenode.CommitFunc) (any, error) {
-	if u, ok := o.(*op.UpdateBlocks); ok && u.Action == op.BlockLength && r.powerFailure {
+func (r *recorder) recordEditLocked(
+	ctx context.Context, edit op.Op, commit namenode.CommitFunc,
+) (any, error) {
+	if u, ok := edit.(*op.UpdateBlocks); ok && u.Action == op.BlockLength && r.powerFailure {
 		// Clients also call fsync after an hflush. Only the DataNodes know what is synced.
 		return &op.BlockChange{File: u.File, Block: u.Block}, nil
 	}
 	r.recordStreamedLocked()
 
 	before := r.state.sum
-	operation, result, err := r.commitLocked(ctx, o, commit)
+	operation, result, err := r.commitLocked(ctx, edit, commit)
+
 	// Opening and closing a file change no state, but help to read the report.
-	isLandmark := o.Kind() == op.KindCreate || o.Kind() == op.KindAppend || o.Kind() == op.KindClose
+	kind := edit.Kind()
+	isLandmark := kind == op.KindCreate || kind == op.KindAppend || kind == op.KindClose
 	if err == nil && len(operation.Paths) > 0 && (r.state.sum != before || isLandmark) {
 		r.addOperationLocked(operation)
 	}
@@ -121,15 +127,17 @@ func (r *recorder) recordEditLocked(ctx context.Context, o op.Op, commit namenod
 }
 
 // commitLocked commits an edit, and updates the fingerprint.
-func (r *recorder) commitLocked(ctx context.Context, o op.Op, commit namenode.CommitFunc) (Operation, any, error) {
+func (r *recorder) commitLocked(
+	ctx context.Context, edit op.Op, commit namenode.CommitFunc,
+) (Operation, any, error) {
 	var operation Operation
 	r.nameNode.ReadNamespace(func(ns *namespace.State) {
-		operation = describeEdit(ns, o)
+		operation = describeEdit(ns, edit)
 		r.state.sum -= r.state.hashPaths(ns, operation.Paths)
 	})
 
-	result, err := commit(ctx, o)
-	if set, ok := o.(*op.SetAttr); ok && err == nil && set.Mask&op.AttrModTime != 0 {
+	result, err := commit(ctx, edit)
+	if set, ok := edit.(*op.SetAttr); ok && err == nil && set.Mask&op.AttrModTime != 0 {
 		r.state.modTimes[set.Target] = set.ModTime
 	}
 
@@ -210,8 +218,13 @@ func (r *recorder) growBlockLocked(b dfs.Block, survives bool) (operation Operat
 	r.nameNode.ReadNamespace(func(ns *namespace.State) {
 		block, _ := ns.Block(b.ID)
 		last, _ = ns.LastBlock(block.File)
-		operation = Operation{Name: "write", Paths: listPaths(ns, block.File), Detail: formatBytes(last.Offset + b.Length)}
+		operation = Operation{
+			Name:   "write",
+			Paths:  listPaths(ns, block.File),
+			Detail: formatBytes(last.Offset + b.Length),
+		}
 	})
+
 	isOpen := len(operation.Paths) > 0 && last.ID == b.ID && last.State == protocol.BlockUnderConstruction
 	if !isOpen || b.Length <= last.Length {
 		return operation, false
@@ -225,19 +238,22 @@ func (r *recorder) growBlockLocked(b dfs.Block, survives bool) (operation Operat
 }
 
 // addOperationLocked adds the operation that has led to the current state.
-func (r *recorder) addOperationLocked(o Operation) {
+func (r *recorder) addOperationLocked(operation Operation) {
 	point, isKnown := r.points[r.state.sum]
 	if !isKnown {
 		point = len(r.points)
 		r.points[r.state.sum] = point
 		r.proposeLocked(&op.DirSnapshot{
-			Action: op.SnapshotCreate, Flags: op.SnapshotPoint, Dir: dfs.RootInodeID, Name: formatPointName(point),
+			Action: op.SnapshotCreate,
+			Flags:  op.SnapshotPoint,
+			Dir:    dfs.RootInodeID,
+			Name:   formatPointName(point),
 		})
 	}
 
-	o.Point = point
-	o.openFiles = r.listOpenFilesLocked()
-	r.history = append(r.history, o)
+	operation.Point = point
+	operation.openFiles = r.listOpenFilesLocked()
+	r.history = append(r.history, operation)
 }
 
 // maxOpenFiles limits the open files that the report shows for a window.
@@ -249,7 +265,11 @@ func (r *recorder) listOpenFilesLocked() (list []OpenFile) {
 			if path, exists := ns.Path(f.ID); exists {
 				last, _ := ns.LastBlock(f.ID)
 				unsynced := max(r.received[last.ID].end-last.Length, 0)
-				list = append(list, OpenFile{Path: path, Length: last.Offset + last.Length, Unsynced: unsynced})
+				list = append(list, OpenFile{
+					Path:     path,
+					Length:   last.Offset + last.Length,
+					Unsynced: unsynced,
+				})
 			}
 		}
 	})

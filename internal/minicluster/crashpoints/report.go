@@ -58,36 +58,41 @@ type OpenFile struct {
 
 // newReport combines a history with the verdicts of the checked points. The final state has passed.
 func newReport(history []Operation, verdicts map[int]error, powerFailure bool) *Report {
-	r := &Report{PowerFailure: powerFailure, Checked: len(verdicts), Operations: history, Windows: []Window{}}
+	report := &Report{
+		PowerFailure: powerFailure,
+		Checked:      len(verdicts),
+		Operations:   history,
+		Windows:      []Window{},
+	}
 	for _, err := range verdicts {
 		if err != nil {
-			r.Failed++
+			report.Failed++
 		}
 	}
 
 	var window *Window
 	for i := range history {
-		o := &history[i]
-		r.Points = max(r.Points, o.Point+1)
+		operation := &history[i]
+		report.Points = max(report.Points, operation.Point+1)
 
-		switch err, isChecked := verdicts[o.Point]; {
+		switch err, isChecked := verdicts[operation.Point]; {
 		case !isChecked:
-			o.Result = Skipped
+			operation.Result = Skipped
 		case err != nil:
-			o.Result = Failed
+			operation.Result = Failed
 			if window == nil {
-				window = &Window{After: i, OpenFiles: o.openFiles, Output: err.Error(), Err: err}
+				window = &Window{After: i, OpenFiles: operation.openFiles, Output: err.Error(), Err: err}
 			}
 		default:
-			o.Result = Passed
+			operation.Result = Passed
 			if window != nil {
 				window.Before = i
-				r.Windows = append(r.Windows, *window)
+				report.Windows = append(report.Windows, *window)
 				window = nil
 			}
 		}
 	}
 
-	r.Skipped = r.Points - r.Checked
-	return r
+	report.Skipped = report.Points - report.Checked
+	return report
 }

@@ -88,20 +88,21 @@ func (p *printer) selectOperations() []bool {
 	return isListed
 }
 
-func (p *printer) printWindow(number int, w Window) {
+func (p *printer) printWindow(number int, window Window) {
 	p.printLine("", "")
 	p.printLine("", "Window %d: the check fails if the %s comes", number, p.event)
-	p.printLine("  after   ", "%d: %s", w.After, p.Operations[w.After])
-	p.printLine("  before  ", "%d: %s", w.Before, p.Operations[w.Before])
+	p.printLine("  after   ", "%d: %s", window.After, p.Operations[window.After])
+	p.printLine("  before  ", "%d: %s", window.Before, p.Operations[window.Before])
 
 	isSkipped := func(o Operation) bool { return o.Result == Skipped }
-	if slices.ContainsFunc(p.Operations[max(w.After-1, 0):w.Before], isSkipped) {
+	if slices.ContainsFunc(p.Operations[max(window.After-1, 0):window.Before], isSkipped) {
 		p.printLine("  ", "These bounds are approximate, because points were left out.")
 	}
-	if w.After == 0 {
-		p.printLine("  ", "The job has changed nothing yet. Should the check accept this state, or is a setup missing?")
+	if window.After == 0 {
+		p.printLine("  ", "The job has changed nothing yet. "+
+			"Should the check accept this state, or is a setup missing?")
 	}
-	for _, f := range w.OpenFiles {
+	for _, f := range window.OpenFiles {
 		lost := ""
 		if f.Unsynced > 0 {
 			lost = fmt.Sprintf(" It loses %s that the job had not synced.", formatBytes(f.Unsynced))
@@ -109,8 +110,8 @@ func (p *printer) printWindow(number int, w Window) {
 		p.printLine("  ", "%s was open, and is left with %s.%s", f.Path, formatBytes(f.Length), lost)
 	}
 
-	p.printLine("  ", "The check after operation %d:", w.After)
-	for _, line := range abbreviateOutput(w.Output) {
+	p.printLine("  ", "The check after operation %d:", window.After)
+	for _, line := range abbreviateOutput(window.Output) {
 		p.printLine("    ", "%s", line)
 	}
 }

@@ -53,7 +53,10 @@ func Start(cfg Config) (*KDC, error) {
 	if len(cfg.Keys) > 0 && k.keys.Unmarshal(cfg.Keys) != nil {
 		return nil, fmt.Errorf("kdc: the keys of the realm %s are corrupt", cfg.Realm)
 	}
+
+	// Create the principal of the ticket-granting service, unless its keys were restored.
 	k.Keytab("krbtgt/" + cfg.Realm)
+
 	var err error
 	if k.listener, err = net.Listen("tcp", cfg.Addr); err != nil {
 		return nil, fmt.Errorf("kdc: %w", err)
@@ -75,6 +78,7 @@ func (k *KDC) Close() error {
 	if k == nil {
 		return nil
 	}
+
 	err := k.listener.Close()
 	k.wg.Wait()
 	return err
@@ -88,15 +92,22 @@ const maxRequest = 64 << 10
 // serveConnection handles one request on conn. Each message has a four-byte length prefix.
 func (k *KDC) serveConnection(conn net.Conn) {
 	defer conn.Close()
+	if conn.SetDeadline(time.Now().Add(5*time.Second)) != nil {
+		return
+	}
+
 	var size uint32
-	if conn.SetDeadline(time.Now().Add(5*time.Second)) != nil || binary.Read(conn, binary.BigEndian, &size) != nil || size > maxRequest {
+	if binary.Read(conn, binary.BigEndian, &size) != nil || size > maxRequest {
 		return
 	}
 	request := make([]byte, size)
-	if _, err := io.ReadFull(conn, request); err == nil {
-		reply := k.handleRequest(request)
-		_, _ = conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(reply))), reply...)) // fails only if the client has disconnected
+	if _, err := io.ReadFull(conn, request); err != nil {
+		return
 	}
+
+	reply := k.handleRequest(request)
+	prefix := binary.BigEndian.AppendUint32(nil, uint32(len(reply)))
+	_, _ = conn.Write(append(prefix, reply...)) // fails only if the client has disconnected
 }
 
 // Krb5Conf returns a krb5.conf for clients that reach the KDC at addr.
@@ -119,6 +130,7 @@ func (k *KDC) Krb5Conf(addr string) []byte {
 func (k *KDC) Keytab(principals ...string) []byte {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	theirs := keytab.New()
 	for _, name := range principals {
 		if len(keytabEntriesForPrincipal(k.keys, name)) == 0 {
@@ -139,10 +151,23 @@ func (k *KDC) Rekey(principal string) {
 func (k *KDC) setKeysLocked(principal string, keyVersion uint8) {
 	parts := strings.Split(principal, "/")
 	next := keytab.New()
-	next.Entries = slices.DeleteFunc(slices.Clone(k.keys.Entries), func(e keytab.Entry) bool { return slices.Equal(e.Principal.Components, parts) })
-	for _, typ := range []int32{etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96} {
-		next.Entries = append(next.Entries, keytab.Entry{Timestamp: time.Now(), KVNO8: keyVersion, KVNO: uint32(keyVersion), Key: newRandomKey(typ),
-			Principal: keytab.Principal{NumComponents: int16(len(parts)), Realm: k.cfg.Realm, Components: parts, NameType: nametype.KRB_NT_PRINCIPAL}})
+	next.Entries = slices.DeleteFunc(slices.Clone(k.keys.Entries), func(e keytab.Entry) bool {
+		return slices.Equal(e.Principal.Components, parts)
+	})
+
+	for _, encType := range []int32{etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96} {
+		next.Entries = append(next.Entries, keytab.Entry{
+			Timestamp: time.Now(),
+			KVNO8:     keyVersion,
+			KVNO:      uint32(keyVersion),
+			Key:       newRandomKey(encType),
+			Principal: keytab.Principal{
+				NumComponents: int16(len(parts)),
+				Realm:         k.cfg.Realm,
+				Components:    parts,
+				NameType:      nametype.KRB_NT_PRINCIPAL,
+			},
+		})
 	}
 	k.keys = next
 }
@@ -166,7 +191,9 @@ func (k *KDC) currentKeytab() *keytab.Keytab {
 }
 
 func keytabEntriesForPrincipal(kt *keytab.Keytab, principal string) []keytab.Entry {
-	return slices.DeleteFunc(slices.Clone(kt.Entries), func(e keytab.Entry) bool { return strings.Join(e.Principal.Components, "/") != principal })
+	return slices.DeleteFunc(slices.Clone(kt.Entries), func(e keytab.Entry) bool {
+		return strings.Join(e.Principal.Components, "/") != principal
+	})
 }
 
 func encodeKeytab(keys *keytab.Keytab) []byte {

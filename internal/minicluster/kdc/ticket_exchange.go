@@ -33,6 +33,7 @@ func (k *KDC) handleRequest(request []byte) (reply []byte) {
 		errors.As(err, &refusal)
 		reply, _ = refusal.Marshal() // Marshal cannot fail: all fields are set
 	}()
+
 	var login messages.ASReq
 	var grant messages.TGSReq
 	if login.Unmarshal(request) == nil {
@@ -53,47 +54,64 @@ func (k *KDC) tgsPrincipal() types.PrincipalName {
 
 // findPrincipalKey returns the principal's first key of an encryption type that the client
 // supports.
-func (k *KDC) findPrincipalKey(name types.PrincipalName, q *messages.KDCReqBody, notFoundCode int32) (keytab.Entry, error) {
+func (k *KDC) findPrincipalKey(
+	name types.PrincipalName, req *messages.KDCReqBody, notFoundCode int32,
+) (keytab.Entry, error) {
 	keys := keytabEntriesForPrincipal(k.currentKeytab(), name.PrincipalNameString())
-	if len(keys) == 0 || q.Realm != k.cfg.Realm {
-		return keytab.Entry{}, k.newKRBError(notFoundCode, "there is no principal %s@%s", name.PrincipalNameString(), q.Realm)
+	if len(keys) == 0 || req.Realm != k.cfg.Realm {
+		return keytab.Entry{}, k.newKRBError(notFoundCode, "there is no principal %s@%s",
+			name.PrincipalNameString(), req.Realm)
 	}
-	for _, typ := range q.EType {
+
+	for _, typ := range req.EType {
 		if i := slices.IndexFunc(keys, func(e keytab.Entry) bool { return e.Key.KeyType == typ }); i >= 0 {
 			return keys[i], nil
 		}
 	}
-	return keytab.Entry{}, k.newKRBError(errorcode.KDC_ERR_ETYPE_NOSUPP, "this KDC has only the types aes256-cts-hmac-sha1-96 and aes128-cts-hmac-sha1-96")
+	return keytab.Entry{}, k.newKRBError(errorcode.KDC_ERR_ETYPE_NOSUPP,
+		"this KDC has only the types aes256-cts-hmac-sha1-96 and aes128-cts-hmac-sha1-96")
 }
 
 // handleASReq replies to an AS-REQ. Only the holder of the client's key can decrypt the reply.
-func (k *KDC) handleASReq(q *messages.KDCReqBody) ([]byte, error) {
-	clientKey, err := k.findPrincipalKey(q.CName, q, errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN)
+func (k *KDC) handleASReq(req *messages.KDCReqBody) ([]byte, error) {
+	clientKey, err := k.findPrincipalKey(req.CName, req, errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN)
 	if err != nil {
 		return nil, err
 	}
-	reply, err := k.issueInitialTicket(q)
+
+	reply, err := k.issueInitialTicket(req)
 	if err != nil {
 		return nil, err
 	}
-	err = encryptKDCReply(&reply, msgtype.KRB_AS_REP, clientKey.Key, keyusage.AS_REP_ENCPART, int(clientKey.KVNO))
+
+	keyVersion := int(clientKey.KVNO)
+	err = encryptKDCReply(&reply, msgtype.KRB_AS_REP, clientKey.Key, keyusage.AS_REP_ENCPART, keyVersion)
 	if err != nil {
 		return nil, err
 	}
 	return (&messages.ASRep{KDCRepFields: reply}).Marshal()
 }
 
-func (k *KDC) issueInitialTicket(q *messages.KDCReqBody) (messages.KDCRepFields, error) {
+func (k *KDC) issueInitialTicket(req *messages.KDCReqBody) (messages.KDCRepFields, error) {
 	now := time.Now().UTC().Truncate(time.Second)
-	return k.issueTicket(q, &messages.EncTicketPart{CName: q.CName, AuthTime: now, EndTime: now.Add(k.cfg.Life), RenewTill: now.Add(7 * k.cfg.Life)})
+	return k.issueTicket(req, &messages.EncTicketPart{
+		CName:     req.CName,
+		AuthTime:  now,
+		EndTime:   now.Add(k.cfg.Life),
+		RenewTill: now.Add(7 * k.cfg.Life),
+	})
 }
 
 // handleTGSReq replies to a TGS-REQ, which carries a ticket-granting ticket.
 func (k *KDC) handleTGSReq(req *messages.TGSReq) ([]byte, error) {
 	var apReq messages.APReq
 	i := slices.IndexFunc(req.PAData, func(p types.PAData) bool { return p.PADataType == patype.PA_TGS_REQ })
-	if i < 0 || apReq.Unmarshal(req.PAData[i].PADataValue) != nil || !apReq.Ticket.SName.Equal(k.tgsPrincipal()) {
-		return nil, k.newKRBError(errorcode.KDC_ERR_PADATA_TYPE_NOSUPP, "the request has no ticket-granting ticket")
+	hasTGT := i >= 0 &&
+		apReq.Unmarshal(req.PAData[i].PADataValue) == nil &&
+		apReq.Ticket.SName.Equal(k.tgsPrincipal())
+	if !hasTGT {
+		return nil, k.newKRBError(errorcode.KDC_ERR_PADATA_TYPE_NOSUPP,
+			"the request has no ticket-granting ticket")
 	}
 	if _, err := apReq.Verify(k.currentKeytab(), 5*time.Minute, types.HostAddress{}, nil); err != nil {
 		return nil, err
@@ -102,6 +120,7 @@ func (k *KDC) handleTGSReq(req *messages.TGSReq) ([]byte, error) {
 	if time.Now().After(tgt.EndTime) {
 		return nil, k.newKRBError(errorcode.KRB_AP_ERR_TKT_EXPIRED, "the ticket has expired")
 	}
+
 	if types.IsFlagSet(&req.ReqBody.KDCOptions, flags.Renew) {
 		tgt.EndTime = capRequestedTime(time.Now().UTC().Add(k.cfg.Life), tgt.RenewTill)
 	}
@@ -109,6 +128,7 @@ func (k *KDC) handleTGSReq(req *messages.TGSReq) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key, usage := tgt.Key, uint32(keyusage.TGS_REP_ENCPART_SESSION_KEY)
 	if subKey := apReq.Authenticator.SubKey; len(subKey.KeyValue) > 0 {
 		key, usage = subKey, keyusage.TGS_REP_ENCPART_AUTHENTICATOR_SUB_KEY
@@ -128,57 +148,67 @@ func capRequestedTime(limit, requested time.Time) time.Time {
 }
 
 // issueTicket derives a ticket from an existing one, with the same client and no later expiry.
-func (k *KDC) issueTicket(q *messages.KDCReqBody, from *messages.EncTicketPart) (reply messages.KDCRepFields, err error) {
-	service, err := k.findPrincipalKey(q.SName, q, errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN)
+func (k *KDC) issueTicket(
+	req *messages.KDCReqBody, from *messages.EncTicketPart,
+) (reply messages.KDCRepFields, err error) {
+	service, err := k.findPrincipalKey(req.SName, req, errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN)
 	if err != nil {
 		return reply, err
 	}
-	p := messages.EncKDCRepPart{
-		Nonce:     q.Nonce,
+
+	encPart := messages.EncKDCRepPart{
+		Nonce:     req.Nonce,
 		Flags:     types.NewKrbFlags(),
 		LastReqs:  []messages.LastReq{{LRValue: from.AuthTime}},
-		SRealm:    q.Realm,
-		SName:     q.SName,
+		SRealm:    req.Realm,
+		SName:     req.SName,
 		AuthTime:  from.AuthTime,
 		StartTime: time.Now().UTC().Truncate(time.Second),
-		EndTime:   capRequestedTime(from.EndTime, q.Till),
+		EndTime:   capRequestedTime(from.EndTime, req.Till),
 	}
-	for _, flag := range []int{flags.Forwardable, flags.Forwarded, flags.Proxiable, flags.Renewable} { // Java's client requires the ticket flags that it requested
-		if types.IsFlagSet(&q.KDCOptions, flag) {
-			types.SetFlag(&p.Flags, flag)
+
+	// Java's client requires the ticket flags that it requested.
+	for _, flag := range []int{flags.Forwardable, flags.Forwarded, flags.Proxiable, flags.Renewable} {
+		if types.IsFlagSet(&req.KDCOptions, flag) {
+			types.SetFlag(&encPart.Flags, flag)
 		}
 	}
-	if types.IsFlagSet(&p.Flags, flags.Renewable) {
-		p.RenewTill = capRequestedTime(from.RenewTill, q.RTime)
+	if types.IsFlagSet(&encPart.Flags, flags.Renewable) {
+		encPart.RenewTill = capRequestedTime(from.RenewTill, req.RTime)
 	}
-	reply = messages.KDCRepFields{PVNO: iana.PVNO, CRealm: q.Realm, CName: from.CName}
-	reply.Ticket, p.Key, err = messages.NewTicket(
+
+	reply = messages.KDCRepFields{PVNO: iana.PVNO, CRealm: req.Realm, CName: from.CName}
+	reply.Ticket, encPart.Key, err = messages.NewTicket(
 		from.CName,
-		q.Realm,
-		q.SName,
-		q.Realm,
-		p.Flags,
+		req.Realm,
+		req.SName,
+		req.Realm,
+		encPart.Flags,
 		k.currentKeytab(),
 		service.Key.KeyType,
 		int(service.KVNO),
-		p.AuthTime,
-		p.StartTime,
-		p.EndTime,
-		p.RenewTill,
+		encPart.AuthTime,
+		encPart.StartTime,
+		encPart.EndTime,
+		encPart.RenewTill,
 	)
-	reply.DecryptedEncPart = p
+	reply.DecryptedEncPart = encPart
 	return reply, err
 }
 
 // encryptKDCReply encrypts the part of a reply that holds the session key.
-func encryptKDCReply(reply *messages.KDCRepFields, msgType int, key types.EncryptionKey, keyUsage uint32, keyVersion int) error {
+func encryptKDCReply(
+	reply *messages.KDCRepFields, msgType int, key types.EncryptionKey, keyUsage uint32, keyVersion int,
+) error {
 	plaintext, err := reply.DecryptedEncPart.Marshal()
 	if err != nil {
 		return err
 	}
+
 	reply.MsgType = msgType
 	if msgType == msgtype.KRB_TGS_REP {
-		plaintext[0] += asnAppTag.EncTGSRepPart - asnAppTag.EncASRepPart // change the AS-REP tag, which gokrb5 always writes, to TGS-REP
+		// Change the AS-REP tag, which gokrb5 always writes, to TGS-REP.
+		plaintext[0] += asnAppTag.EncTGSRepPart - asnAppTag.EncASRepPart
 	}
 	reply.EncPart, err = crypto.GetEncryptedData(plaintext, key, keyUsage, keyVersion)
 	return err
@@ -188,41 +218,48 @@ func encryptKDCReply(reply *messages.KDCRepFields, msgType int, key types.Encryp
 // kinit would write it: MIT's format, version 4.
 func (k *KDC) TicketCache(principal string) ([]byte, error) {
 	k.Keytab(principal)
-	q := messages.KDCReqBody{
+	req := messages.KDCReqBody{
 		KDCOptions: types.NewKrbFlags(),
 		CName:      types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, principal),
 		Realm:      k.cfg.Realm,
 		SName:      k.tgsPrincipal(),
 		EType:      []int32{etypeID.AES256_CTS_HMAC_SHA1_96},
 	}
-	types.SetFlag(&q.KDCOptions, flags.Renewable)
-	reply, err := k.issueInitialTicket(&q)
+	types.SetFlag(&req.KDCOptions, flags.Renewable)
+	reply, err := k.issueInitialTicket(&req)
 	if err != nil {
 		return nil, err
 	}
+
 	ticket, err := reply.Ticket.Marshal()
-	p, b := &reply.DecryptedEncPart, []byte{5, 4, 0, 0}
-	number := func(n int64) { b = binary.BigEndian.AppendUint32(b, uint32(n)) }
-	data := func(d []byte) {
-		number(int64(len(d)))
-		b = append(b, d...)
+	encPart := &reply.DecryptedEncPart
+
+	cache := []byte{5, 4, 0, 0} // the format version, and the length of an empty header
+	putNumber := func(n int64) { cache = binary.BigEndian.AppendUint32(cache, uint32(n)) }
+	putBytes := func(d []byte) {
+		putNumber(int64(len(d)))
+		cache = append(cache, d...)
 	}
-	for _, name := range []types.PrincipalName{q.CName, q.CName, q.SName} { // write three principals: cache owner, ticket client, ticket service
-		number(int64(name.NameType))
-		number(int64(len(name.NameString)))
-		for _, part := range append([]string{q.Realm}, name.NameString...) {
-			data([]byte(part))
+
+	// Write three principals: the cache's owner, the ticket's client and the ticket's service.
+	for _, name := range []types.PrincipalName{req.CName, req.CName, req.SName} {
+		putNumber(int64(name.NameType))
+		putNumber(int64(len(name.NameString)))
+		for _, part := range append([]string{req.Realm}, name.NameString...) {
+			putBytes([]byte(part))
 		}
 	}
-	b = binary.BigEndian.AppendUint16(b, uint16(p.Key.KeyType))
-	data(p.Key.KeyValue)
-	for _, t := range []time.Time{p.AuthTime, p.StartTime, p.EndTime, p.RenewTill} {
-		number(t.Unix())
+
+	cache = binary.BigEndian.AppendUint16(cache, uint16(encPart.Key.KeyType))
+	putBytes(encPart.Key.KeyValue)
+	times := []time.Time{encPart.AuthTime, encPart.StartTime, encPart.EndTime, encPart.RenewTill}
+	for _, t := range times {
+		putNumber(t.Unix())
 	}
-	b = append(append(b, 0), p.Flags.Bytes...)
-	number(0) // the ticket has no addresses
-	number(0) // the ticket has no authorization data
-	data(ticket)
-	data(nil) // the credential has no second ticket
-	return b, err
+	cache = append(append(cache, 0), encPart.Flags.Bytes...)
+	putNumber(0) // the ticket has no addresses
+	putNumber(0) // the ticket has no authorization data
+	putBytes(ticket)
+	putBytes(nil) // the credential has no second ticket
+	return cache, err
 }
