@@ -63,19 +63,32 @@ type CrashWindow struct {
 // has failed, the job has changed nothing, the check fails even on the final state, or a change
 // cannot be undone, such as a new snapshot.
 func CheckCrashPoints(ctx context.Context, test CrashTest) (*CrashReport, error) {
-	r, err := crashpoints.Run(ctx, crashpoints.Test{
-		Cluster: test.Config.toInternalConfig(),
-		Setup:   adaptStep(test.Setup), Job: adaptStep(test.Job), Check: adaptStep(test.Check),
-		PowerFailure: test.PowerFailure, MaxPoints: test.MaxPoints, Timeout: test.Timeout,
+	result, err := crashpoints.Run(ctx, crashpoints.Test{
+		Cluster:      test.Config.toInternalConfig(),
+		Setup:        adaptStep(test.Setup),
+		Job:          adaptStep(test.Job),
+		Check:        adaptStep(test.Check),
+		PowerFailure: test.PowerFailure,
+		MaxPoints:    test.MaxPoints,
+		Timeout:      test.Timeout,
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	report := &CrashReport{Points: r.Points, Checked: r.Checked, Failed: r.Failed, text: r.Text(crashpoints.DefaultWidth)}
-	for _, w := range r.Windows {
-		after, before := r.Operations[w.After], r.Operations[w.Before]
-		report.Windows = append(report.Windows, CrashWindow{After: after.String(), Before: before.String(), Err: w.Err})
+	report := &CrashReport{
+		Points:  result.Points,
+		Checked: result.Checked,
+		Failed:  result.Failed,
+		text:    result.Text(crashpoints.DefaultWidth),
+	}
+	for _, w := range result.Windows {
+		after, before := result.Operations[w.After], result.Operations[w.Before]
+		report.Windows = append(report.Windows, CrashWindow{
+			After:  after.String(),
+			Before: before.String(),
+			Err:    w.Err,
+		})
 	}
 	return report, nil
 }

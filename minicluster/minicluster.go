@@ -100,9 +100,28 @@ type Config struct {
 }
 
 func (c Config) toInternalConfig() minicluster.Config {
-	inner := minicluster.Config{Dir: c.Dir, Bind: c.Bind, Advertise: c.Advertise, RPCPort: c.RPCPort, HTTPPort: c.HTTPPort, DataPort: c.DataPort,
-		NameNodes: c.NameNodes, Datanodes: c.DataNodes, Racks: c.Racks, StorageTypes: c.StorageTypes, Capacity: c.Capacity, Array: c.Array,
-		Replication: c.Replication, Policy: c.Policy, Secure: c.Secure, KMS: c.KMS, DeadAfter: c.DeadAfter, Log: c.Log, InMemory: c.InMemory}
+	inner := minicluster.Config{
+		Dir:          c.Dir,
+		InMemory:     c.InMemory,
+		Bind:         c.Bind,
+		Advertise:    c.Advertise,
+		RPCPort:      c.RPCPort,
+		HTTPPort:     c.HTTPPort,
+		DataPort:     c.DataPort,
+		NameNodes:    c.NameNodes,
+		Datanodes:    c.DataNodes,
+		Racks:        c.Racks,
+		StorageTypes: c.StorageTypes,
+		Capacity:     c.Capacity,
+		Array:        c.Array,
+		Replication:  c.Replication,
+		Policy:       c.Policy,
+		Secure:       c.Secure,
+		KMS:          c.KMS,
+		DeadAfter:    c.DeadAfter,
+		Log:          c.Log,
+	}
+
 	for key, value := range c.Settings {
 		inner.Settings = append(inner.Settings, key+"="+value)
 	}

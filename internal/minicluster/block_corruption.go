@@ -20,35 +20,39 @@ func (c *Cluster) CorruptBlock(ctx context.Context, path string, blockIndex int,
 	if c.cfg.Array {
 		return errors.New("minicluster: cannot corrupt a replica on a RAID-5 array: unplug its disks instead")
 	}
-	n, err := c.waitForQuorum(ctx)
+
+	active, err := c.waitForQuorum(ctx)
 	if err != nil {
 		return err
 	}
-	located, err := n.BlockLocations(c.superuser(), path, 0, 1<<62)
+	located, err := active.BlockLocations(c.superuser(), path, 0, 1<<62)
 	if err != nil {
 		return fmt.Errorf("minicluster: %w", err)
 	}
 	if located == nil || blockIndex < 0 || blockIndex >= len(located.Blocks) {
 		return fmt.Errorf("minicluster: %s has no block %d", path, blockIndex)
 	}
-	b := &located.Blocks[blockIndex]
-	done := 0
+
+	block := &located.Blocks[blockIndex]
+	corrupted := 0
 	for i := range c.listDataNodes() {
 		if len(datanodes) > 0 && !slices.Contains(datanodes, i) {
 			continue
 		}
 		for _, dir := range c.DataNodeHandle(i).dirs {
-			found, err := corruptBlockFiles(c.DataNodeHandle(i).directFS(), dir, b.Block.ID)
+			found, err := corruptBlockFiles(c.DataNodeHandle(i).directFS(), dir, block.Block.ID)
 			if err != nil {
 				return fmt.Errorf("minicluster: %w", err)
 			}
 			if found {
-				done++
+				corrupted++
 			}
 		}
 	}
-	if want := max(1, len(datanodes)); done < want {
-		return fmt.Errorf("minicluster: cannot corrupt %d replicas of block %d of %s: it has %d", want, blockIndex, path, done)
+
+	if want := max(1, len(datanodes)); corrupted < want {
+		return fmt.Errorf("minicluster: cannot corrupt %d replicas of block %d of %s: it has %d",
+			want, blockIndex, path, corrupted)
 	}
 	return ctx.Err()
 }

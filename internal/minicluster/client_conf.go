@@ -40,20 +40,28 @@ func (c *Cluster) WriteConf(dir string) error {
 	hdfs := []property{{"dfs.replication", strconv.Itoa(c.cfg.Replication)}}
 	// Without this, Hadoop's client fails its flushed files if a DataNode stays down and has no spare.
 	hdfs = append(hdfs, property{"dfs.client.block.write.replace-datanode-on-failure.best-effort", "true"})
+
 	if len(c.nameNodes) > 1 {
 		core = append(core, shortClientTimeouts...)
 		hdfs = append(hdfs, c.haClientConf()...)
 	} else if web := c.HTTPAddr(); web != "-" {
 		hdfs = append(hdfs, property{"dfs.namenode.http-address", web})
 	}
+
 	core = append(core, c.clientSecuritySettings()...)
 	hdfs = append(hdfs, c.shortCircuitConf()...)
 	https, ssl := c.httpsConf()
 	if c.keys.uri != "" {
 		core = append(core, property{"hadoop.security.key.provider.path", c.keys.uri})
 	}
+
+	propertiesByFile := map[string][]property{
+		"core-site.xml":  core,
+		"hdfs-site.xml":  append(hdfs, https...),
+		"ssl-client.xml": ssl,
+	}
 	files := map[string][]byte{}
-	for name, list := range map[string][]property{"core-site.xml": core, "hdfs-site.xml": append(hdfs, https...), "ssl-client.xml": ssl} {
+	for name, list := range propertiesByFile {
 		if list == nil {
 			continue
 		}
@@ -66,6 +74,7 @@ func (c *Cluster) WriteConf(dir string) error {
 		}
 		files[name] = append([]byte(xml.Header), append(text, '\n')...)
 	}
+
 	return replaceFilesInDir(dir, files)
 }
 
@@ -112,21 +121,28 @@ func (c *Cluster) haClientConf() []property {
 	var addrs []property
 	for i, rpc := range c.RPCAddrs() {
 		m := c.nameNodes[i]
-		at := "." + Nameservice + "." + m.id
+		suffix := "." + Nameservice + "." + m.id
 		ids = append(ids, m.id)
-		addrs = append(addrs, property{"dfs.namenode.rpc-address" + at, rpc})
+		addrs = append(addrs, property{"dfs.namenode.rpc-address" + suffix, rpc})
 		if web := c.httpAddr(m); web != "-" {
-			addrs = append(addrs, property{"dfs.namenode.http-address" + at, web})
+			addrs = append(addrs, property{"dfs.namenode.http-address" + suffix, web})
 		}
 	}
+
 	return append([]property{
 		{"dfs.nameservices", Nameservice},
 		{"dfs.ha.namenodes." + Nameservice, strings.Join(ids, ",")},
-		{"dfs.client.failover.proxy.provider." + Nameservice, "org.apache.hadoop.hdfs.server.namenode.ha.ConfiguredFailoverProxyProvider"},
-		{"dfs.client.failover.random.order", "false"},   // leadership usually passes to the next NameNode in order
-		{"dfs.client.failover.sleep.base.millis", "20"}, // retry quickly, since NameNodes queue calls during an election
+		{
+			"dfs.client.failover.proxy.provider." + Nameservice,
+			"org.apache.hadoop.hdfs.server.namenode.ha.ConfiguredFailoverProxyProvider",
+		},
+		// Leadership usually passes to the next NameNode in order.
+		{"dfs.client.failover.random.order", "false"},
+		// Retry quickly, since NameNodes queue calls during an election.
+		{"dfs.client.failover.sleep.base.millis", "20"},
 		{"dfs.client.failover.sleep.max.millis", "1500"},
 		{"dfs.client.failover.max.attempts", "100"},
-		{"dfs.ha.fencing.methods", "shell(/bin/true)"}, // required by hdfs haadmin -failover; Raft needs no fencing
+		// This is required by hdfs haadmin -failover; Raft needs no fencing.
+		{"dfs.ha.fencing.methods", "shell(/bin/true)"},
 	}, addrs...)
 }

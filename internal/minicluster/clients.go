@@ -28,6 +28,7 @@ func (c *Cluster) ClientAs(user string) (*client.Client, error) {
 	if cl := c.clients[user]; cl != nil {
 		return cl, nil
 	}
+
 	cfg, err := c.ClientConfig(user)
 	if err != nil {
 		return nil, err
@@ -48,6 +49,7 @@ func (c *Cluster) ClientConfig(user string) (cfg client.Config, err error) {
 			cfg, err = c.cfg.conf.ClientConfigWithLogin(login)
 		}
 	}
+
 	cfg.NameNodes = c.RPCAddrs()
 	cfg.User = user
 	cfg.ShortCircuit = c.shortCircuit
@@ -59,6 +61,7 @@ func (c *Cluster) ClientConfig(user string) (cfg client.Config, err error) {
 func (c *Cluster) closeClients() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	var errs []error
 	for _, cl := range c.clients {
 		errs = append(errs, cl.Close())
@@ -88,16 +91,18 @@ func (c *Cluster) User() string { return c.user }
 // MakeHome creates the superuser's home directory, against which clients resolve relative paths.
 func (c *Cluster) MakeHome(ctx context.Context) error {
 	home := "/user/" + c.superuser().User
-	n, err := c.waitForQuorum(ctx)
+	active, err := c.waitForQuorum(ctx)
 	if err != nil {
 		return err
 	}
-	if st, err := n.FileInfo(c.superuser(), home, true); err != nil || st != nil {
+	if status, err := active.FileInfo(c.superuser(), home, true); err != nil || status != nil {
 		return err
 	}
+
 	ctx, cancel := c.withStallLimit(ctx)
 	defer cancel()
-	_, err = n.Mkdirs(ctx, c.superuser(), &protocol.MkdirsRequest{Path: home, Mode: 0o755, CreateParent: true})
+	request := &protocol.MkdirsRequest{Path: home, Mode: 0o755, CreateParent: true}
+	_, err = active.Mkdirs(ctx, c.superuser(), request)
 	if dfs.Is(err, dfs.SafeMode) {
 		return nil // in safe mode, leave creating the home directory to the user
 	}

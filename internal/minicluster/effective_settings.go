@@ -67,21 +67,23 @@ func (c *Cluster) effectiveSettings(
 			return nil
 		}
 	}
+
 	keys := config.Table()
 	var list []web.Setting
-	for _, s := range conf.EffectiveSettings() {
-		i := slices.IndexFunc(keys, func(k site.Key) bool { return k.Name == s.Name })
-		if s.Source == "default" && i >= 0 && !keys[i].IsReadBy(program) {
+	for _, setting := range conf.EffectiveSettings() {
+		i := slices.IndexFunc(keys, func(k site.Key) bool { return k.Name == setting.Name })
+		if setting.Source == "default" && i >= 0 && !keys[i].IsReadBy(program) {
 			continue
 		}
-		value := fixed[s.Name]
-		if value == "" && s.Source == "default" {
-			value = defaults[s.Name]
+
+		value := fixed[setting.Name]
+		if value == "" && setting.Source == "default" {
+			value = defaults[setting.Name]
 		}
-		if value != "" && value != s.Value {
-			s.Value, s.Source = value, settingsSource
+		if value != "" && value != setting.Value {
+			setting.Value, setting.Source = value, settingsSource
 		}
-		list = append(list, s)
+		list = append(list, setting)
 	}
 	return list
 }

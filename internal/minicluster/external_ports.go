@@ -27,18 +27,20 @@ func (c *Cluster) assignExternalPorts() error {
 		}
 		listen = net.JoinHostPort(c.addrs.bind, strconv.Itoa(c.cfg.ExternalPort))
 	}
-	for i, m := range c.nameNodes {
+
+	for i, nn := range c.nameNodes {
 		var err error
-		if m.external.Listen, err = addToPort(listen, i); err != nil {
+		if nn.external.Listen, err = addToPort(listen, i); err != nil {
 			return fmt.Errorf("minicluster: external port: %w", err)
 		}
-		if m.external.Public, err = addToPort(public, i); err != nil {
+		if nn.external.Public, err = addToPort(public, i); err != nil {
 			return fmt.Errorf("minicluster: %s: %w", externalPublicKey, err)
 		}
 		if listen == "" {
 			continue // the NameNode refuses a public address without a port
 		}
-		host, port, _ := net.SplitHostPort(m.external.Listen) // addToPort has checked it
+
+		host, port, _ := net.SplitHostPort(nn.external.Listen) // addToPort has checked it
 		if port == "0" {
 			free, err := node.FreeAddr()
 			if err != nil {
@@ -46,11 +48,13 @@ func (c *Cluster) assignExternalPorts() error {
 			}
 			_, port, _ = net.SplitHostPort(free) // a listener's address always has a port
 		}
-		m.external.Listen = net.JoinHostPort(host, port)
+		nn.external.Listen = net.JoinHostPort(host, port)
+
 		if host == loopback || isWildcard(host) {
 			host = "localhost"
 		}
-		m.external.Public = cmp.Or(m.external.Public, net.JoinHostPort(cmp.Or(c.cfg.Advertise, host), port))
+		defaultPublic := net.JoinHostPort(cmp.Or(c.cfg.Advertise, host), port)
+		nn.external.Public = cmp.Or(nn.external.Public, defaultPublic)
 	}
 	return nil
 }
@@ -62,23 +66,27 @@ func (c *Cluster) externalSetting(key string) string {
 		return ""
 	}
 	for _, name := range c.cfg.conf.NamesWithPrefix(key + ".") {
-		c.log.Warn("a minicluster ignores this setting: set it without a suffix, and the NameNodes take consecutive ports", "name", name)
+		c.log.Warn("a minicluster ignores this setting: "+
+			"set it without a suffix, and the NameNodes take consecutive ports", "name", name)
 	}
 	return c.cfg.conf.String(key)
 }
 
-// addToPort returns addr with a port that is higher by n. An empty address and port 0 stay as they are.
+// addToPort returns addr with a port that is higher by n. An empty address and port 0 stay as they
+// are.
 func addToPort(addr string, n int) (string, error) {
 	if addr == "" {
 		return "", nil
 	}
+
 	host, text, splitErr := net.SplitHostPort(addr)
 	port, err := strconv.Atoi(text)
 	if port != 0 {
 		port += n
 	}
 	if splitErr != nil || err != nil || port < 0 || port >= 1<<16 {
-		return "", fmt.Errorf("%q: want HOST:PORT, with room for one port for each NameNode below 65536", addr)
+		return "", fmt.Errorf("%q: want HOST:PORT, with room for one port for each NameNode below 65536",
+			addr)
 	}
 	return net.JoinHostPort(host, strconv.Itoa(port)), nil
 }

@@ -19,19 +19,26 @@ func (c *Config) ApplyHadoopConf(dirs, settings []string) error {
 	if len(dirs)+len(settings) == 0 {
 		return nil
 	}
+
 	conf, err := loadConf(dirs, settings)
 	if err != nil {
 		return err
 	}
-	if err := nnconfig.ApplySettings(conf, &nameserver.Config{NameNode: namenode.Config{Log: c.Log}}); err != nil {
+
+	// Apply the settings to scratch configurations, to report errors before any node starts.
+	nameNodeCfg := &nameserver.Config{NameNode: namenode.Config{Log: c.Log}}
+	if err := nnconfig.ApplySettings(conf, nameNodeCfg); err != nil {
 		return err
 	}
-	if err := dnconfig.ApplySettings(conf, &dataserver.Config{DataNode: datanode.Config{Log: c.Log}}); err != nil {
+	dataNodeCfg := &dataserver.Config{DataNode: datanode.Config{Log: c.Log}}
+	if err := dnconfig.ApplySettings(conf, dataNodeCfg); err != nil {
 		return err
 	}
 	conf.LogWarnings(c.Log)
+
 	if c.Bind == "" {
-		c.Bind = conf.String("dfs.namenode.rpc-bind-host") // the NameNode's bind host also applies to the DataNodes
+		// The NameNode's bind host also applies to the DataNodes.
+		c.Bind = conf.String("dfs.namenode.rpc-bind-host")
 	}
 	c.conf = conf
 	return nil

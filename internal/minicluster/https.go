@@ -35,12 +35,19 @@ func (c *Cluster) Certificate() (certs.Config, error) {
 	file := func(name string) certs.File {
 		return certs.File{Path: filepath.Join(c.TLSDir(), name), Setting: "the cluster's own " + name}
 	}
-	cfg := certs.Config{Identity: file(certs.CertificateFile), Key: file(certs.KeyFile), Trust: file(certs.AuthorityFile), ReadFile: os.ReadFile}
+	cfg := certs.Config{
+		Identity: file(certs.CertificateFile),
+		Key:      file(certs.KeyFile),
+		Trust:    file(certs.AuthorityFile),
+		ReadFile: os.ReadFile,
+	}
+
 	c.https.mu.Lock()
 	defer c.https.mu.Unlock()
 	if c.https.hasOwnCert {
 		return cfg, nil
 	}
+
 	hosts := slices.Compact([]string{"localhost", loopback, c.addrs.advertised, c.addrs.ip})
 	if !isCertificateUsable(&cfg, hosts) {
 		files, err := certs.GenerateTestFiles(hosts, certificateLifetime)
@@ -51,18 +58,19 @@ func (c *Cluster) Certificate() (certs.Config, error) {
 			err = replaceFilesInDir(c.TLSDir(), nil)
 		}
 		for name, content := range files {
+			perm := os.FileMode(0o644)
+			if name == certs.KeyFile || name == certs.KeyStoreFile {
+				perm = 0o600
+			}
 			if err == nil {
-				err = os.WriteFile(
-					file(name).Path,
-					content,
-					map[bool]os.FileMode{true: 0o600, false: 0o644}[name == certs.KeyFile || name == certs.KeyStoreFile],
-				)
+				err = os.WriteFile(file(name).Path, content, perm)
 			}
 		}
 		if err != nil {
 			return cfg, fmt.Errorf("minicluster: its certificate: %w", err)
 		}
 	}
+
 	c.https.hasOwnCert = true
 	return cfg, nil
 }
@@ -70,8 +78,12 @@ func (c *Cluster) Certificate() (certs.Config, error) {
 // isCertificateUsable reports whether the certificate covers all hosts for at least another month.
 func isCertificateUsable(cfg *certs.Config, hosts []string) bool {
 	own, err := tls.LoadX509KeyPair(cfg.Identity.Path, cfg.Key.Path)
-	return err == nil && time.Until(own.Leaf.NotAfter) > certificateLifetime/12 &&
-		!slices.ContainsFunc(hosts, func(host string) bool { return own.Leaf.VerifyHostname(host) != nil })
+	if err != nil {
+		return false
+	}
+
+	isUncovered := func(host string) bool { return own.Leaf.VerifyHostname(host) != nil }
+	return time.Until(own.Leaf.NotAfter) > certificateLifetime/12 && !slices.ContainsFunc(hosts, isUncovered)
 }
 
 // ClientTLS returns a client configuration that trusts and presents the generated certificate.
@@ -89,32 +101,35 @@ func (c *Cluster) ClientTLS() (*tls.Config, error) {
 
 // configureHTTPS sets a node's HTTPS address and, if it has no certificate, the generated one. An
 // empty port disables HTTPS.
-func (c *Cluster) configureHTTPS(w *node.WebConfig, port string) error {
+func (c *Cluster) configureHTTPS(web *node.WebConfig, port string) error {
 	if c.cfg.Secure && !c.cfg.conf.IsSet("dfs.http.policy") {
-		w.Policy = node.HTTPAndHTTPS
+		web.Policy = node.HTTPAndHTTPS
 	}
-	if w.Policy == node.HTTPOnly {
+	if web.Policy == node.HTTPOnly {
 		return nil
 	}
-	w.HTTPS = "-"
+
+	web.HTTPS = "-"
 	if port != "" {
-		w.HTTPS = net.JoinHostPort(c.addrs.bind, port)
+		web.HTTPS = net.JoinHostPort(c.addrs.bind, port)
 	}
-	if w.Certs.Identity.Path == "" {
+
+	if web.Certs.Identity.Path == "" {
 		own, err := c.Certificate()
 		if err != nil {
 			return err
 		}
-		w.Certs.Identity = own.Identity
-		w.Certs.Key = own.Key
-		w.Certs.ReadFile = own.ReadFile
-		if w.Certs.Trust.Path == "" {
-			w.Certs.Trust = own.Trust
+		web.Certs.Identity = own.Identity
+		web.Certs.Key = own.Key
+		web.Certs.ReadFile = own.ReadFile
+		if web.Certs.Trust.Path == "" {
+			web.Certs.Trust = own.Trust
 		}
 	}
+
 	c.https.mu.Lock()
 	defer c.https.mu.Unlock()
-	c.https.web = *w
+	c.https.web = *web
 	return nil
 }
 
@@ -152,12 +167,14 @@ func (c *Cluster) WebURL() string {
 // httpsConf returns the client settings for hdfs-site.xml and ssl-client.xml, or nil without HTTPS.
 func (c *Cluster) httpsConf() (hdfs, ssl []property) {
 	c.https.mu.Lock()
-	w, isMade := c.https.web, c.https.hasOwnCert
+	web, hasOwnCert := c.https.web, c.https.hasOwnCert
 	c.https.mu.Unlock()
-	if w.Policy == node.HTTPOnly {
+	if web.Policy == node.HTTPOnly {
 		return nil, nil
 	}
-	hdfs = []property{{"dfs.http.policy", map[node.Policy]string{node.HTTPSOnly: "HTTPS_ONLY", node.HTTPAndHTTPS: "HTTP_AND_HTTPS"}[w.Policy]}}
+
+	policyNames := map[node.Policy]string{node.HTTPSOnly: "HTTPS_ONLY", node.HTTPAndHTTPS: "HTTP_AND_HTTPS"}
+	hdfs = []property{{"dfs.http.policy", policyNames[web.Policy]}}
 	for _, m := range c.nameNodes {
 		key := "dfs.namenode.https-address"
 		if len(c.nameNodes) > 1 {
@@ -167,15 +184,21 @@ func (c *Cluster) httpsConf() (hdfs, ssl []property) {
 			hdfs = append(hdfs, property{key, a})
 		}
 	}
+
 	dir, err := filepath.Abs(c.TLSDir())
-	if !isMade || err != nil {
+	if !hasOwnCert || err != nil {
 		return hdfs, nil
 	}
+
 	store := func(key, file string) []property {
-		return []property{{key + ".location", filepath.Join(dir, file)}, {key + ".password", certs.StorePassword}, {key + ".type", "PKCS12"}}
+		return []property{
+			{key + ".location", filepath.Join(dir, file)},
+			{key + ".password", certs.StorePassword},
+			{key + ".type", "PKCS12"},
+		}
 	}
 	ssl = store("ssl.client.truststore", certs.TrustStoreFile)
-	if w.Certs.RequireClientCert {
+	if web.Certs.RequireClientCert {
 		hdfs = append(hdfs, property{"hadoop.ssl.require.client.cert", "true"})
 		ssl = append(ssl, store("ssl.client.keystore", certs.KeyStoreFile)...)
 	}

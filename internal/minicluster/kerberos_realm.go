@@ -34,8 +34,12 @@ func (c *Cluster) enableSecurity() error {
 	if !c.cfg.Secure {
 		return nil
 	}
+
+	bind := c.cfg.Bind
+	err := c.startKerberosRealm()
+
+	// The user's settings come last, so that they override those of the realm.
 	var settings []string
-	bind, err := c.cfg.Bind, c.startKerberosRealm()
 	for _, p := range c.realm.settings {
 		settings = append(settings, p.Name+"="+p.Value)
 	}
@@ -58,13 +62,16 @@ func (c *Cluster) startKerberosRealm() (err error) {
 	if r.dir, err = filepath.Abs(filepath.Join(c.cfg.Dir, "kerberos")); err != nil {
 		return err
 	}
+
 	keys, err := os.ReadFile(r.keytabPath("all"))
 	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
 		return err
 	}
-	if r.kdc, err = kdc.Start(kdc.Config{Realm: Realm, Addr: net.JoinHostPort(c.addrs.bind, "0"), Keys: keys}); err != nil {
+	r.kdc, err = kdc.Start(kdc.Config{Realm: Realm, Addr: net.JoinHostPort(c.addrs.bind, "0"), Keys: keys})
+	if err != nil {
 		return err
 	}
+
 	host := strings.ToLower(cmp.Or(c.cfg.Advertise, "localhost"))
 	cache, err := r.kdc.TicketCache(c.user)
 	if err != nil {
@@ -83,6 +90,7 @@ func (c *Cluster) startKerberosRealm() (err error) {
 	if err := r.writeFiles(files); err != nil {
 		return err
 	}
+
 	r.conf, err = kerberos.ReadConfig(r.filePath("krb5.conf"))
 	r.settings = c.serverSecuritySettings(host)
 	return err
@@ -100,7 +108,11 @@ func (r *realm) writeFiles(files map[string][]byte) error {
 			return err
 		})
 	}
-	err := errors.Join(disk.MkdirAll(filepath.ToSlash(r.dir)), publish(r.keytabPath("all"), r.kdc.ExportKeys()))
+
+	err := errors.Join(
+		disk.MkdirAll(filepath.ToSlash(r.dir)),
+		publish(r.keytabPath("all"), r.kdc.ExportKeys()),
+	)
 	for name, content := range files {
 		err = errors.Join(err, publish(name, content))
 	}
@@ -127,7 +139,11 @@ func (c *Cluster) serverSecuritySettings(host string) []property {
 
 // clientSecuritySettings returns the security settings that clients must share with the servers.
 func (c *Cluster) clientSecuritySettings() (list []property) {
-	for _, p := range append([]property{{Name: "hadoop.rpc.protection"}, {Name: "dfs.encrypt.data.transfer.cipher.suites"}}, c.realm.settings...) {
+	protection := []property{
+		{Name: "hadoop.rpc.protection"},
+		{Name: "dfs.encrypt.data.transfer.cipher.suites"},
+	}
+	for _, p := range append(protection, c.realm.settings...) {
 		if c.cfg.Secure && c.cfg.conf.IsSet(p.Name) {
 			p.Value, _ = c.cfg.conf.Lookup(p.Name)
 			list = append(list, p)
@@ -143,10 +159,14 @@ func (c *Cluster) Keytab(principal string) (file string, err error) {
 	if r.kdc == nil {
 		return "", errors.New("minicluster: only a secure cluster has keytabs")
 	}
+
 	name := strings.ReplaceAll(principal, "/", ".")
-	if !filepath.IsLocal(name) || strings.ContainsAny(name, `@\`) || name == "all" || name == "nn" || name == "dn" || name == "HTTP" {
-		return "", fmt.Errorf("minicluster: %q can't be a principal here: want a name such as carol or hive/localhost, without the realm", principal)
+	isClusterKeytab := name == "all" || name == "nn" || name == "dn" || name == "HTTP"
+	if !filepath.IsLocal(name) || strings.ContainsAny(name, `@\`) || isClusterKeytab {
+		return "", fmt.Errorf("minicluster: %q can't be a principal here: "+
+			"want a name such as carol or hive/localhost, without the realm", principal)
 	}
+
 	return r.keytabPath(name), r.writeFiles(map[string][]byte{r.keytabPath(name): r.kdc.Keytab(principal)})
 }
 
@@ -166,6 +186,11 @@ func (c *Cluster) Environ() []string {
 	if r.kdc == nil {
 		return nil
 	}
-	java := strings.TrimSpace(os.Getenv("JAVA_TOOL_OPTIONS") + " -Djava.security.krb5.conf=" + r.filePath("krb5.conf"))
-	return []string{"KRB5_CONFIG=" + r.filePath("krb5.conf"), "KRB5CCNAME=FILE:" + r.filePath("tickets"), "JAVA_TOOL_OPTIONS=" + java}
+
+	javaOptions := os.Getenv("JAVA_TOOL_OPTIONS") + " -Djava.security.krb5.conf=" + r.filePath("krb5.conf")
+	return []string{
+		"KRB5_CONFIG=" + r.filePath("krb5.conf"),
+		"KRB5CCNAME=FILE:" + r.filePath("tickets"),
+		"JAVA_TOOL_OPTIONS=" + strings.TrimSpace(javaOptions),
+	}
 }

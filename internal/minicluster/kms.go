@@ -31,26 +31,31 @@ func (c *Cluster) KeyProvider() string { return c.keys.uri }
 func (c *Cluster) KeyServer() *keyserver.Server { return c.keys.Server }
 
 // listenForKMS opens the KMS's port, with Kerberos and TLS if the cluster uses them.
-func (c *Cluster) listenForKMS(ctx context.Context, ports *node.Ports) (port keyserver.ListenConfig, err error) {
-	var w node.WebConfig
+func (c *Cluster) listenForKMS(
+	ctx context.Context, ports *node.Ports,
+) (port keyserver.ListenConfig, err error) {
+	var web node.WebConfig
 	if conf := c.cfg.conf; conf != nil {
-		if w, err = conf.WebServerConfig(""); err == nil {
+		if web, err = conf.WebServerConfig(""); err == nil {
 			port.SignIn, err = conf.KMSAuthOptions()
 		}
 	}
-	configured := w.Certs.Identity.Path != ""
-	if err = cmp.Or(err, c.configureHTTPS(&w, "0")); err != nil { // enables HTTPS in a secure cluster
+
+	hasConfiguredCert := web.Certs.Identity.Path != ""
+	if err = cmp.Or(err, c.configureHTTPS(&web, "0")); err != nil { // enables HTTPS in a secure cluster
 		return port, err
 	}
-	if w.Policy != node.HTTPOnly && !configured {
+	if web.Policy != node.HTTPOnly && !hasConfiguredCert {
 		c.keys.trust = c.ClientTLS
 	}
-	scheme, plain := "https", "-"
-	if w.Policy == node.HTTPOnly {
-		scheme, plain = "http", net.JoinHostPort(c.addrs.bind, "0")
+
+	scheme, httpAddr := "https", "-"
+	if web.Policy == node.HTTPOnly {
+		scheme, httpAddr = "http", net.JoinHostPort(c.addrs.bind, "0")
 	}
-	if port.Ports, err = ports.OpenWebPorts(ctx, "key server's ", plain, &w, c.log); err == nil {
-		c.keys.uri = "kms://" + scheme + "@" + net.JoinHostPort(c.addrs.dataNodeHostname(), addrPort(cmp.Or(port.Ports.Addrs()))) + "/kms"
+	if port.Ports, err = ports.OpenWebPorts(ctx, "key server's ", httpAddr, &web, c.log); err == nil {
+		addr := net.JoinHostPort(c.addrs.dataNodeHostname(), addrPort(cmp.Or(port.Ports.Addrs())))
+		c.keys.uri = "kms://" + scheme + "@" + addr + "/kms"
 	}
 	return port, err
 }
@@ -67,9 +72,15 @@ func (c *Cluster) startKeyServer(ctx context.Context) error {
 	if err = cmp.Or(err, listenErr); err == nil {
 		port.Hosts = []string{c.addrs.advertised}
 		port.OnFailure = func(err error) { cfg.Log.Error("the key server has stopped", "err", err) }
-		store := keystore.Options{FS: vfs.OS(), Dir: filepath.ToSlash(filepath.Join(c.cfg.Dir, kmsDir)), Password: "minicluster", Rounds: 1}
+		store := keystore.Options{
+			FS:       vfs.OS(),
+			Dir:      filepath.ToSlash(filepath.Join(c.cfg.Dir, kmsDir)),
+			Password: "minicluster",
+			Rounds:   1,
+		}
 		c.keys.Server, err = keyserver.Start(port, store, cfg)
 	}
+
 	if err != nil {
 		ports.Close()
 		return fmt.Errorf("minicluster: key server: %w", err)
@@ -82,7 +93,11 @@ func (c *Cluster) startKeyServer(ctx context.Context) error {
 func (c *Cluster) loadKeyServerACLs(cfg *keyserver.Config) error {
 	const prefix = "hadoop.kms.proxyuser."
 	// DataNodes impersonate WebHDFS users.
-	from := site.Sources{Set: []string{prefix + c.user + ".users=*", prefix + c.user + ".hosts=*"}, ReadFile: os.ReadFile}
+	from := site.Sources{
+		Set:      []string{prefix + c.user + ".users=*", prefix + c.user + ".hosts=*"},
+		ReadFile: os.ReadFile,
+	}
+
 	var err error
 	if conf := c.cfg.conf; conf != nil {
 		if file := conf.FindFile("kms-site.xml"); file != "" {
@@ -96,6 +111,7 @@ func (c *Cluster) loadKeyServerACLs(cfg *keyserver.Config) error {
 	if err != nil {
 		return err
 	}
+
 	proxies, err := site.Load(from, nil)
 	if err != nil {
 		return err

@@ -21,31 +21,35 @@ type addresses struct {
 // resolveAddresses returns a cluster's addresses for the given bind and advertised hosts.
 func resolveAddresses(bind, advertise string) (addresses, error) {
 	bind = cmp.Or(bind, loopback)
-	p := addresses{bind: bind, local: bind, advertised: advertise}
+	addrs := addresses{bind: bind, local: bind, advertised: advertise}
 	if isWildcard(bind) {
-		p.local = loopback
+		addrs.local = loopback
 	}
+
 	switch {
-	case p.advertised != "":
+	case addrs.advertised != "":
 	case isWildcard(bind):
-		p.advertised = externalAddress()
+		addrs.advertised = externalAddress()
 	default:
-		p.advertised = bind
+		addrs.advertised = bind
 	}
-	if net.ParseIP(p.advertised) != nil {
-		p.ip = p.advertised
-		return p, nil
+
+	if net.ParseIP(addrs.advertised) != nil {
+		addrs.ip = addrs.advertised
+		return addrs, nil
 	}
-	found, err := net.LookupIP(p.advertised)
+
+	// Prefer an IPv4 address.
+	found, err := net.LookupIP(addrs.advertised)
 	if err != nil {
-		return p, fmt.Errorf("minicluster: advertised host %q: %w", p.advertised, err)
+		return addrs, fmt.Errorf("minicluster: advertised host %q: %w", addrs.advertised, err)
 	}
 	for _, ip := range found {
-		if p.ip == "" || ip.To4() != nil {
-			p.ip = ip.String()
+		if addrs.ip == "" || ip.To4() != nil {
+			addrs.ip = ip.String()
 		}
 	}
-	return p, nil
+	return addrs, nil
 }
 
 // externalAddress returns a global IPv4 address of this machine, or else the loopback address.

@@ -108,22 +108,31 @@ func (c *Config) Validate() error {
 			errs = append(errs, fmt.Errorf("minicluster: "+format, args...))
 		}
 	}
+
 	need(!hasPort(c.Bind), "bind address %q: want a host or an address without a port", c.Bind)
-	need(!hasPort(c.Advertise), "advertised host %q: want a host or an address without a port", c.Advertise)
+	need(!hasPort(c.Advertise),
+		"advertised host %q: want a host or an address without a port", c.Advertise)
 	need(c.RPCPort >= 0 && c.RPCPort < 1<<16, "RPC port %d is not between 0 and 65535", c.RPCPort)
 	need(c.HTTPPort < 1<<16, "HTTP port %d is above 65535", c.HTTPPort)
 	need(c.NameNodes >= 0 && c.NameNodes <= 9, "%d NameNodes: want 1 to 9", c.NameNodes)
 	need(c.Datanodes <= 1000, "%d DataNodes: want at most 1000", c.Datanodes)
-	need(c.DataPort >= 0 && c.DataPort+2*c.Datanodes <= 1<<16, "data port %d does not leave two ports for each DataNode below 65536", c.DataPort)
+	need(c.DataPort >= 0 && c.DataPort+2*c.Datanodes <= 1<<16,
+		"data port %d does not leave two ports for each DataNode below 65536", c.DataPort)
+
 	need(c.Capacity >= 0, "a capacity of %d bytes", c.Capacity)
-	need(!c.Array || len(c.StorageTypes) >= array.MinMembers, "an array of %d disks: want at least %d", len(c.StorageTypes), array.MinMembers)
-	need(!c.Array || c.Capacity == 0 || c.InMemory, "an array uses its whole disks: a capacity cannot be set")
+	need(!c.Array || len(c.StorageTypes) >= array.MinMembers,
+		"an array of %d disks: want at least %d", len(c.StorageTypes), array.MinMembers)
+	need(!c.Array || c.Capacity == 0 || c.InMemory,
+		"an array uses its whole disks: a capacity cannot be set")
 	need(!c.InMemory || c.Dir == "", "InMemory and Dir are mutually exclusive")
+
 	need(c.Racks >= 0 && c.Racks <= 1000, "%d racks: want 0 to 1000", c.Racks)
-	need(c.Replication >= 0 && c.Replication <= dfs.MaxReplication, "replication %d is not between 1 and %d", c.Replication, dfs.MaxReplication)
+	need(c.Replication >= 0 && c.Replication <= dfs.MaxReplication,
+		"replication %d is not between 1 and %d", c.Replication, dfs.MaxReplication)
 	for _, name := range c.RackNames {
 		need(isValidRackName(name), "rack %q: want a path such as /rack1", name)
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -163,6 +172,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+
 	cfg.limits = cmp.Or(cfg.limits, defaultWaitLimits)
 	cfg.Datanodes = cmp.Or(cfg.Datanodes, 4)
 	cfg.Datanodes = max(0, cfg.Datanodes)
@@ -170,24 +180,34 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+
 	if !cfg.Secure { // a secure cluster applies its settings once the KDC has started
 		if err := cfg.ApplyHadoopConf(cfg.ConfDirs, cfg.Settings); err != nil {
 			return nil, fmt.Errorf("minicluster: %w", err)
 		}
 	}
-	c := &Cluster{cfg: cfg, log: cfg.Log, user: site.User(os.LookupEnv), racks: map[string]string{}, clients: map[string]*client.Client{}}
-	c.names = map[string]string{}
+
+	c := &Cluster{
+		cfg:     cfg,
+		log:     cfg.Log,
+		user:    site.User(os.LookupEnv),
+		racks:   map[string]string{},
+		names:   map[string]string{},
+		clients: map[string]*client.Client{},
+	}
 	var err error
 	if c.addrs, err = resolveAddresses(cfg.Bind, cfg.Advertise); err != nil {
 		return nil, err
 	}
 	c.net.Under = c.addrs.dial
+
 	if cfg.Dir == "" {
 		if c.cfg.Dir, err = vfs.MkdirTemp("", "redoubt-minicluster-"); err != nil {
 			return nil, fmt.Errorf("minicluster: %w", err)
 		}
 		c.temporary = true
 	}
+
 	if err = c.enableSecurity(); err == nil {
 		err = c.initNameNodes()
 	}
@@ -208,6 +228,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.chooseDomainSocket(); err != nil {
 		return err
 	}
+
 	if c.cfg.KMS {
 		if err := c.startKeyServer(ctx); err != nil {
 			return err
@@ -221,12 +242,14 @@ func (c *Cluster) start(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := c.WaitReady(ctx); err != nil {
 		return err
 	}
 	if err := c.storeNodes(); err != nil {
 		return err
 	}
+
 	if c.cfg.Policy != "" {
 		ctx, cancel := c.withStallLimit(ctx)
 		defer cancel()
@@ -234,6 +257,7 @@ func (c *Cluster) start(ctx context.Context) error {
 			return fmt.Errorf("minicluster: storage policy %s: %w", c.cfg.Policy, err)
 		}
 	}
+
 	return c.WriteConf(c.ConfDir())
 }
 
@@ -263,9 +287,10 @@ func (c *Cluster) dataNodeName(d dfs.DataNodeID) string {
 // newDataNode returns DataNode i, not yet started, with one volume directory per storage type.
 func (c *Cluster) newDataNode(i int) *Node {
 	dirs := []string{filepath.Join(c.cfg.Dir, "data"+strconv.Itoa(i+1))}
-	for k := 2; k <= len(c.cfg.StorageTypes); k++ {
-		dirs = append(dirs, dirs[0]+"-"+strconv.Itoa(k))
+	for disk := 2; disk <= len(c.cfg.StorageTypes); disk++ {
+		dirs = append(dirs, dirs[0]+"-"+strconv.Itoa(disk))
 	}
+
 	n := c.newNode("DataNode "+strconv.Itoa(i+1), c.cfg.Capacity, dirs...)
 	n.launch = func(ctx context.Context) (server, error) { return c.startDataNode(ctx, i, n) }
 	n.ready = func(ctx context.Context) error { return c.waitForDataNode(ctx, i) }
@@ -274,17 +299,18 @@ func (c *Cluster) newDataNode(i int) *Node {
 
 // dataNodeConfig returns the configuration of DataNode i, before Config.DataNode adjusts it.
 func (c *Cluster) dataNodeConfig(i int, n *Node) dataserver.Config {
-	port := func(k int) string {
+	port := func(offset int) string {
 		if c.cfg.DataPort > 0 {
-			return strconv.Itoa(c.cfg.DataPort + k)
+			return strconv.Itoa(c.cfg.DataPort + offset)
 		}
 		return "0"
 	}
-	at := func(port string) string { return net.JoinHostPort(c.addrs.bind, port) }
+	bindAddr := func(port string) string { return net.JoinHostPort(c.addrs.bind, port) }
+
 	cfg := dataserver.Config{
-		Transfer: at(port(2 * i)),
-		RPC:      at(port(2*i + 1)),
-		HTTP:     at("0"),
+		Transfer: bindAddr(port(2 * i)),
+		RPC:      bindAddr(port(2*i + 1)),
+		HTTP:     bindAddr("0"),
 		Hosts:    []string{c.addrs.advertised},
 		Consoles: c.HTTPAddrs(),
 		Profiles: c.cfg.Profiles,
@@ -299,20 +325,22 @@ func (c *Cluster) dataNodeConfig(i int, n *Node) dataserver.Config {
 			Superuser:              c.user,
 		},
 	}
+
 	if c.cfg.Array {
-		a := datanode.ArrayConfig{Type: c.cfg.StorageTypes[0]}
+		arrayCfg := datanode.ArrayConfig{Type: c.cfg.StorageTypes[0]}
 		for _, dir := range n.dirs {
-			a.Members = append(a.Members, array.Member{Dir: dir})
+			arrayCfg.Members = append(arrayCfg.Members, array.Member{Dir: dir})
 		}
-		cfg.DataNode.Arrays = []datanode.ArrayConfig{a}
+		cfg.DataNode.Arrays = []datanode.ArrayConfig{arrayCfg}
 		return cfg
 	}
-	for k, dir := range n.dirs {
-		v := blockstore.VolumeConfig{Dir: dir, Capacity: c.cfg.Capacity}
-		if k < len(c.cfg.StorageTypes) {
-			v.Type = c.cfg.StorageTypes[k]
+
+	for disk, dir := range n.dirs {
+		volume := blockstore.VolumeConfig{Dir: dir, Capacity: c.cfg.Capacity}
+		if disk < len(c.cfg.StorageTypes) {
+			volume.Type = c.cfg.StorageTypes[disk]
 		}
-		cfg.DataNode.Volumes = append(cfg.DataNode.Volumes, v)
+		cfg.DataNode.Volumes = append(cfg.DataNode.Volumes, volume)
 	}
 	return cfg
 }
@@ -328,11 +356,13 @@ func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server
 	if c.cfg.DataNode != nil {
 		c.cfg.DataNode(index, &cfg)
 	}
+
 	if err := c.configureHTTPS(&cfg.Web, "0"); err != nil {
 		return nil, err
 	}
 	c.trustKMSCertificate(&cfg.WebHDFS.KeyServerTLS)
 	cfg.Inside.Settings = c.dataNodeSettings(cfg, n)
+
 	newLiveSettings := cfg.Live
 	cfg.Live = func(s *dataserver.Server) *node.LiveSettings {
 		live := &node.LiveSettings{Reload: func() []node.SettingChange { return nil }}
@@ -340,22 +370,27 @@ func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server
 			live = newLiveSettings(s)
 		}
 		reload := live.Reload
-		live.Reload = func() []node.SettingChange { return append(reload(), retryFailedVolumes(s, cfg.DataNode.Volumes)...) }
+		live.Reload = func() []node.SettingChange {
+			return append(reload(), retryFailedVolumes(s, cfg.DataNode.Volumes)...)
+		}
 		return live
 	}
-	listen := cfg.Listen
+
 	// The name and the rack must be known before the DataNode can register.
+	listen := cfg.Listen
 	cfg.Listen = func(ctx context.Context, addr string) (net.Listener, error) {
-		l, err := listen(ctx, addr)
+		listener, err := listen(ctx, addr)
 		if err != nil {
 			return nil, err
 		}
+
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.names[addrPort(l.Addr())] = "dn" + strconv.Itoa(index+1)
-		c.racks[addrPort(l.Addr())] = c.chooseRack(index, n)
-		return l, nil
+		c.names[addrPort(listener.Addr())] = "dn" + strconv.Itoa(index+1)
+		c.racks[addrPort(listener.Addr())] = c.chooseRack(index, n)
+		return listener, nil
 	}
+
 	return n.startDataServer(context.WithoutCancel(ctx), cfg)
 }
 
@@ -376,6 +411,7 @@ func (c *Cluster) waitForDataNode(ctx context.Context, i int) error {
 	if dn == nil {
 		return nil
 	}
+
 	n := c.listDataNodes()[i]
 	var stopped error
 	err := c.waitUntilClear(ctx, func() *obstacle {
@@ -383,17 +419,22 @@ func (c *Cluster) waitForDataNode(ctx context.Context, i int) error {
 		case <-dn.Ready():
 			return nil
 		case <-dn.Done():
-			stopped = fmt.Errorf("minicluster: %s: %w", n.name, errors.Join(errors.New("it has stopped"), dn.Err()))
+			cause := errors.Join(errors.New("it has stopped"), dn.Err())
+			stopped = fmt.Errorf("minicluster: %s: %w", n.name, cause)
 			return nil
 		default:
 		}
+
 		if !n.link.IsReachable() {
 			return c.newOutage(n.name + " is running, but cannot register while it is paused or disconnected")
 		}
 		if c.countReachableNameNodes() == 0 {
 			return c.newOutage(n.name + " is running, but cannot register until a NameNode is reachable")
 		}
-		return &obstacle{reason: n.name + " is running, but no NameNode has accepted its block report", detail: "see the log"}
+		return &obstacle{
+			reason: n.name + " is running, but no NameNode has accepted its block report",
+			detail: "see the log",
+		}
 	})
 	return cmp.Or(stopped, err)
 }
@@ -414,6 +455,7 @@ func (c *Cluster) waitForNameNode(ctx context.Context, i int) error {
 	if err != nil {
 		return err
 	}
+
 	deadline := time.Now().Add(maxReportWait)
 	return c.waitUntil(ctx, "the DataNodes have not reported", func() bool {
 		reachable := 0
@@ -422,12 +464,13 @@ func (c *Cluster) waitForNameNode(ctx context.Context, i int) error {
 				reachable++
 			}
 		}
+
 		nn := c.NameNodeAt(i)
 		if nn == nil || time.Now().After(deadline) {
 			return true
 		}
-		s := nn.BlockStats().Nodes
-		return s.Live >= reachable && s.ReportsPending == 0 && !nn.IsFinishingStartup()
+		nodes := nn.BlockStats().Nodes
+		return nodes.Live >= reachable && nodes.ReportsPending == 0 && !nn.IsFinishingStartup()
 	})
 }
 
@@ -439,14 +482,18 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if len(c.nameNodes) > 1 {
-		if err := c.waitUntil(ctx, "not every NameNode is a voter", func() bool { return c.areAllNameNodesVoters(ctx) }); err != nil {
+		areAllVoters := func() bool { return c.areAllNameNodesVoters(ctx) }
+		if err := c.waitUntil(ctx, "not every NameNode is a voter", areAllVoters); err != nil {
 			return err
 		}
-		if err := c.waitUntil(ctx, "not every NameNode knows every DataNode", c.hasAllBlockReports); err != nil {
+		err := c.waitUntil(ctx, "not every NameNode knows every DataNode", c.hasAllBlockReports)
+		if err != nil {
 			return err
 		}
 	}
+
 	return c.waitUntil(ctx, "the NameNode has not finished its startup", func() bool {
 		n, _ := c.findActiveNameNode()
 		return n == nil || !n.IsFinishingStartup()
@@ -478,12 +525,14 @@ func (c *Cluster) hasAllBlockReports() bool {
 // Close stops the DataNodes, checkpoints and stops the NameNodes, and removes temporary data.
 func (c *Cluster) Close() error {
 	c.refuseNewDataNodes()
+
 	errs := make([]error, c.DataNodeCount())
 	var wg sync.WaitGroup
 	for i, n := range c.listDataNodes() {
 		wg.Go(func() { errs[i] = n.Stop() })
 	}
 	wg.Wait()
+
 	errs = append(errs, c.StopNameNodes(), c.closeClients(), c.keys.Close(), c.realm.kdc.Close())
 	if c.temporary {
 		errs = append(errs, os.RemoveAll(c.cfg.Dir))

@@ -53,21 +53,23 @@ func (c *Cluster) initNameNodes() error {
 	c.failed = make(chan error, 1)
 	for i := range max(1, c.cfg.NameNodes) {
 		id := "nn" + strconv.Itoa(i+1)
-		m := &nameNode{Node: c.newNode("NameNode "+id, 0, c.nameDir(i)), id: id, rpcPort: "0"}
+		nn := &nameNode{Node: c.newNode("NameNode "+id, 0, c.nameDir(i)), id: id, rpcPort: "0"}
 		if c.cfg.HTTPPort >= 0 {
-			m.httpPort = "0"
+			nn.httpPort = "0"
 		}
 		if 0 < i && i <= len(c.cfg.OtherRPCPorts) {
-			m.rpcPort = strconv.Itoa(c.cfg.OtherRPCPorts[i-1])
+			nn.rpcPort = strconv.Itoa(c.cfg.OtherRPCPorts[i-1])
 		}
 		if 0 < i && i <= len(c.cfg.OtherHTTPPorts) {
-			m.httpPort = strconv.Itoa(c.cfg.OtherHTTPPorts[i-1])
+			nn.httpPort = strconv.Itoa(c.cfg.OtherHTTPPorts[i-1])
 		}
-		m.launch = func(ctx context.Context) (server, error) { return c.startNameNode(ctx, i) }
-		m.ready = func(ctx context.Context) error { return c.waitForNameNode(ctx, i) }
-		m.onFailure = c.onNameNodeFailure
-		c.nameNodes = append(c.nameNodes, m)
+
+		nn.launch = func(ctx context.Context) (server, error) { return c.startNameNode(ctx, i) }
+		nn.ready = func(ctx context.Context) error { return c.waitForNameNode(ctx, i) }
+		nn.onFailure = c.onNameNodeFailure
+		c.nameNodes = append(c.nameNodes, nn)
 	}
+
 	first := c.nameNodes[0]
 	first.rpcPort = strconv.Itoa(c.cfg.RPCPort)
 	if c.cfg.HTTPPort >= 0 {
@@ -76,22 +78,27 @@ func (c *Cluster) initNameNodes() error {
 	if len(c.nameNodes) == 1 {
 		return nil
 	}
+
 	file := filepath.Join(c.cfg.Dir, raftAddrsFile)
 	text, err := os.ReadFile(file)
 	known := strings.Fields(string(text))
 	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
 		return fmt.Errorf("minicluster: %w", err)
 	}
+
 	for i, m := range c.nameNodes {
 		if i < len(known) {
 			m.raftAddr = known[i]
-		} else if m.raftAddr, err = node.FreeAddr(); err != nil {
-			return fmt.Errorf("minicluster: %w", err)
-		} else {
-			known = append(known, m.raftAddr)
+			continue
 		}
+		if m.raftAddr, err = node.FreeAddr(); err != nil {
+			return fmt.Errorf("minicluster: %w", err)
+		}
+		known = append(known, m.raftAddr)
 	}
-	return replaceFilesInDir(c.cfg.Dir, map[string][]byte{raftAddrsFile: []byte(strings.Join(known, "\n") + "\n")})
+
+	content := []byte(strings.Join(known, "\n") + "\n")
+	return replaceFilesInDir(c.cfg.Dir, map[string][]byte{raftAddrsFile: content})
 }
 
 // onNameNodeFailure sends err to the Failed channel if no majority of NameNodes remains.
@@ -105,6 +112,7 @@ func (c *Cluster) onNameNodeFailure(err error) {
 	if 2*alive > len(c.nameNodes) {
 		return
 	}
+
 	select {
 	case c.failed <- err:
 	default:
@@ -118,6 +126,7 @@ func (c *Cluster) StartNameNodes(ctx context.Context) error {
 	if c.isFirstNameNodeWiped() { // start the wiped NameNode last, so it can copy from an active one
 		order = slices.Concat(c.nameNodes[1:], c.nameNodes[:1])
 	}
+
 	for _, m := range order {
 		if m.runningServer() != nil {
 			continue
@@ -127,6 +136,7 @@ func (c *Cluster) StartNameNodes(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if !started {
 		return errors.New("minicluster: the NameNode is already running")
 	}
@@ -136,32 +146,34 @@ func (c *Cluster) StartNameNodes(ctx context.Context) error {
 // startNameNode starts NameNode i. A NameNode with an empty name directory can join an HA cluster
 // only while another one is active.
 func (c *Cluster) startNameNode(ctx context.Context, i int) (server, error) {
-	m := c.nameNodes[i]
+	nn := c.nameNodes[i]
 	cfg, err := c.nameNodeConfig(i)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.configureHTTPS(&cfg.Web, m.chooseHTTPSPort(cfg.Web.Policy)); err != nil {
+	if err := c.configureHTTPS(&cfg.Web, nn.chooseHTTPSPort(cfg.Web.Policy)); err != nil {
 		return nil, err
 	}
+
 	cfg.Prepare = func(ctx context.Context) error { return c.formatOrBootstrap(ctx, i, &cfg.NameNode) }
-	s, err := nameserver.Start(ctx, cfg)
+	srv, err := nameserver.Start(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
 	c.timing.Store(newNameNodeTiming(cfg.NameNode))
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.rpcPort, m.superuser = addrPort(s.RPCAddr()), cfg.NameNode.Superuser
-	if a := s.HTTPAddr(); a != nil {
-		m.httpPort = addrPort(a)
+
+	nn.mu.Lock()
+	defer nn.mu.Unlock()
+	nn.rpcPort, nn.superuser = addrPort(srv.RPCAddr()), cfg.NameNode.Superuser
+	if a := srv.HTTPAddr(); a != nil {
+		nn.httpPort = addrPort(a)
 	} else {
-		m.httpPort = ""
+		nn.httpPort = ""
 	}
-	if a := s.HTTPSAddr(); a != nil {
-		m.httpsPort = addrPort(a)
+	if a := srv.HTTPSAddr(); a != nil {
+		nn.httpsPort = addrPort(a)
 	}
-	return s, nil
+	return srv, nil
 }
 
 // chooseHTTPSPort returns the HTTPS port, or "" for none. Under HTTPS_ONLY it is the HTTP port.
@@ -178,50 +190,78 @@ func (n *nameNode) chooseHTTPSPort(policy node.Policy) string {
 }
 
 func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
-	m := c.nameNodes[index]
-	log, dial := m.newLogger(c.log), m.currentProcess().dial
+	nn := c.nameNodes[index]
+	log, dial := nn.newLogger(c.log), nn.currentProcess().dial
 	if len(c.nameNodes) > 1 {
-		log = log.With("namenode", m.id)
+		log = log.With("namenode", nn.id)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
+
+	nn.mu.Lock()
+	defer nn.mu.Unlock()
 	cfg := nameserver.Config{
-		RPC:      net.JoinHostPort(c.addrs.bind, m.rpcPort),
+		RPC:      net.JoinHostPort(c.addrs.bind, nn.rpcPort),
 		HTTP:     "-",
 		Hosts:    []string{c.addrs.advertised},
 		Profiles: c.cfg.Profiles,
-		Listen:   m.link.Listen,
+		Listen:   nn.link.Listen,
 		Dial:     dial,
 		NameNode: namenode.Config{
-			FS: c.nodeFS(m.Node), NameDirs: []string{c.nameDir(index)}, Superuser: c.user, Log: log, Audit: c.cfg.Audit, Topology: c.resolveRack,
-			Files:  namenode.FileConfig{Defaults: dfs.ServerDefaults{Replication: uint16(c.cfg.Replication), KeyProvider: c.keys.uri}},
+			FS:        c.nodeFS(nn.Node),
+			NameDirs:  []string{c.nameDir(index)},
+			Superuser: c.user,
+			Log:       log,
+			Audit:     c.cfg.Audit,
+			Topology:  c.resolveRack,
+			Files: namenode.FileConfig{
+				Defaults: dfs.ServerDefaults{Replication: uint16(c.cfg.Replication), KeyProvider: c.keys.uri},
+			},
 			Groups: c.cfg.groups,
 			// Detect dead DataNodes quickly enough for interactive use.
-			Blocks: blockmanager.Config{Liveness: blockmanager.Liveness{Heartbeat: time.Second, Recheck: 5 * time.Second, Stale: 5 * time.Second}},
+			Blocks: blockmanager.Config{
+				Liveness: blockmanager.Liveness{
+					Heartbeat: time.Second,
+					Recheck:   5 * time.Second,
+					Stale:     5 * time.Second,
+				},
+			},
 		},
 	}
+
 	if c.temporary {
 		// Don't preallocate the edit log. That only speeds up syncs, which a temporary cluster
 		// skips.
 		cfg.NameNode.Durable.FillChunk = -1
 	}
-	if m.httpPort != "" {
-		cfg.HTTP = net.JoinHostPort(c.addrs.bind, m.httpPort)
+	if nn.httpPort != "" {
+		cfg.HTTP = net.JoinHostPort(c.addrs.bind, nn.httpPort)
 	}
+
 	if len(c.nameNodes) > 1 {
 		peers := map[string]string{}
-		for _, o := range c.nameNodes {
-			peers[o.id] = o.raftAddr
+		for _, peer := range c.nameNodes {
+			peers[peer.id] = peer.raftAddr
 		}
 		cfg.Peers = c.listNameNodeAddresses
-		cfg.NameNode.Group = &ha.Options{Name: m.id, Addr: m.raftAddr, Peers: peers, Logger: log, Net: ha.Network{Listen: m.link.Listen, Dial: dial}}
+		cfg.NameNode.Group = &ha.Options{
+			Name:   nn.id,
+			Addr:   nn.raftAddr,
+			Peers:  peers,
+			Logger: log,
+			Net:    ha.Network{Listen: nn.link.Listen, Dial: dial},
+		}
 	}
+
 	if c.cfg.DeadAfter > 0 {
 		timeout := c.cfg.DeadAfter
 		heartbeat := timeout / 20 // the dead-node timeout is 10 heartbeats plus 2 recheck intervals
-		cfg.NameNode.Blocks.Liveness = blockmanager.Liveness{Heartbeat: heartbeat, Recheck: (timeout - 10*heartbeat) / 2, Stale: timeout / 2}
+		cfg.NameNode.Blocks.Liveness = blockmanager.Liveness{
+			Heartbeat: heartbeat,
+			Recheck:   (timeout - 10*heartbeat) / 2,
+			Stale:     timeout / 2,
+		}
 		cfg.NameNode.Blocks.Repair.Interval = heartbeat
 	}
+
 	if c.cfg.conf != nil {
 		if err := nnconfig.ApplySettings(c.cfg.conf, &cfg); err != nil {
 			return cfg, err
@@ -229,15 +269,17 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 	}
 	if c.cfg.InMemory && cfg.NameNode.LogDir == "" {
 		// Nobody could read the reports of dfsadmin -metasave in the name directory.
-		cfg.NameNode.LogDir = filepath.Join(c.cfg.Dir, "metasave", m.id)
+		cfg.NameNode.LogDir = filepath.Join(c.cfg.Dir, "metasave", nn.id)
 	}
-	cfg.External = m.external // the settings describe only the first NameNode
+	cfg.External = nn.external // the settings describe only the first NameNode
+
 	if c.cfg.NameNode != nil {
 		c.cfg.NameNode(&cfg.NameNode)
 	}
 	if c.cfg.Server != nil {
 		c.cfg.Server(&cfg)
 	}
+
 	cfg.DataNodeName = c.dataNodeName
 	if cfg.Security == nil && cfg.Web.StaticUser == "" {
 		cfg.ConsoleUser = c.user // the default, dr.who, may write nowhere
@@ -251,14 +293,14 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 func (c *Cluster) listNameNodeAddresses() (list []nameserver.Peer) {
 	rpc := c.RPCAddrs()
 	for i, m := range c.nameNodes {
-		p := nameserver.Peer{Name: m.id, RPC: rpc[i], Public: m.publicAddr()}
+		peer := nameserver.Peer{Name: m.id, RPC: rpc[i], Public: m.publicAddr()}
 		if a := c.httpAddr(m); a != "-" {
-			p.HTTP = a
+			peer.HTTP = a
 		}
 		if a := c.httpsAddr(m); a != "-" {
-			p.HTTPS = a
+			peer.HTTPS = a
 		}
-		list = append(list, p)
+		list = append(list, peer)
 	}
 	return list
 }
@@ -270,6 +312,7 @@ func (c *Cluster) formatOrBootstrap(ctx context.Context, i int, cfg *namenode.Co
 	if !errors.Is(err, iofs.ErrNotExist) {
 		return err
 	}
+
 	if i > 0 || c.isFirstNameNodeWiped() {
 		if err := c.waitForActiveNameNode(ctx); err != nil {
 			return err
@@ -279,6 +322,7 @@ func (c *Cluster) formatOrBootstrap(ctx context.Context, i int, cfg *namenode.Co
 		_, err = ha.Bootstrap(ctx, cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, *cfg.Group)
 		return err
 	}
+
 	_, err = namenode.FormatAtLevel(cfg.FS, cfg.NameDirs, cfg.WithDefaults().MaxFeatureLevel)
 	c.fresh = err == nil
 	return err
@@ -302,16 +346,18 @@ func (c *Cluster) areAllNameNodesVoters(ctx context.Context) bool {
 	if i < 0 {
 		return false
 	}
-	n := c.NameNodeAt(i)
-	if n == nil {
+	leader := c.NameNodeAt(i)
+	if leader == nil {
 		return false
 	}
+
 	ctx, cancel := c.withStallLimit(ctx)
 	defer cancel()
 	voters := map[string]bool{}
-	for _, m := range n.RaftNode().Members(ctx) {
+	for _, m := range leader.RaftNode().Members(ctx) {
 		voters[m.Name] = m.Voter && m.Applied > 0
 	}
+
 	for i, m := range c.nameNodes {
 		if c.NameNodeAt(i) != nil && !voters[m.id] {
 			return false

@@ -91,6 +91,7 @@ func (n *Node) directFS() vfs.FS {
 func (n *Node) startAsync(ctx context.Context) error {
 	n.isLaunching.Store(true)
 	defer n.isLaunching.Store(false)
+
 	if old := n.runningServer(); old != nil {
 		select {
 		case <-old.Done(): // the old server exited on its own, e.g. after losing its disks
@@ -104,27 +105,28 @@ func (n *Node) startAsync(ctx context.Context) error {
 	}
 
 	n.mu.Lock()
-	p := newProcess(n.link, n.host, n.memory)
-	n.process = p
+	proc := newProcess(n.link, n.host, n.memory)
+	n.process = proc
 	n.link.Reconnect()
 	n.mu.Unlock()
 
-	s, err := n.launch(ctx)
+	srv, err := n.launch(ctx)
 	if err != nil {
 		return fmt.Errorf("minicluster: %s: %w", n.name, err)
 	}
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.server = s
-	if p.killed.Load() { // by another goroutine, during the launch
+	n.server = srv
+	if proc.killed.Load() { // by another goroutine, during the launch
 		n.beginCloseLocked()
 		return fmt.Errorf("minicluster: %s: %w", n.name, errKilled)
 	}
+
 	if n.onFailure != nil {
 		go func() { // this goroutine exits when the server does
-			<-s.Done()
-			if err := s.Err(); err != nil && !p.killed.Load() {
+			<-srv.Done()
+			if err := srv.Err(); err != nil && !proc.killed.Load() {
 				n.onFailure(err)
 			}
 		}()
@@ -175,6 +177,7 @@ func (n *Node) beginCloseLocked() <-chan error {
 		close(result)
 		return result
 	}
+
 	closed := make(chan struct{})
 	n.server, n.closed = nil, closed
 	go func() { // Stop and Start wait for this goroutine
@@ -192,11 +195,13 @@ func (n *Node) waitUntilClosed(ctx context.Context) error {
 	if closed == nil {
 		return nil
 	}
+
 	select {
 	case <-closed:
 		return nil
 	case <-time.After(n.stopTimeout):
-		return fmt.Errorf("minicluster: %s is still shutting down after %v; its disks may be too slow", n.name, n.stopTimeout)
+		return fmt.Errorf("minicluster: %s is still shutting down after %v; its disks may be too slow",
+			n.name, n.stopTimeout)
 	case <-ctx.Done():
 		return fmt.Errorf("minicluster: %s is still shutting down: %w", n.name, ctx.Err())
 	}

@@ -21,16 +21,18 @@ func (c *Cluster) chooseDomainSocket() error {
 	if c.cfg.conf == nil {
 		return nil
 	}
-	var dn datanode.Config
-	err := dnconfig.Bindings.Fill(c.cfg.conf.Conf, &dn)
-	if err != nil || !dn.ShortCircuit.UsesSocket() {
+
+	var dataNodeCfg datanode.Config
+	err := dnconfig.Bindings.Fill(c.cfg.conf.Conf, &dataNodeCfg)
+	if err != nil || !dataNodeCfg.ShortCircuit.UsesSocket() {
 		return err
 	}
-	if c.cfg.InMemory && dn.ShortCircuit.Read {
+	if c.cfg.InMemory && dataNodeCfg.ShortCircuit.Read {
 		return errors.New("minicluster: short-circuit reads need real files: " +
 			"set dfs.client.read.shortcircuit=false, or do not keep the disks in memory")
 	}
-	path := dn.ShortCircuit.SocketPath
+
+	path := dataNodeCfg.ShortCircuit.SocketPath
 	err = shortcircuit.PrepareDir(path)
 	switch {
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS),
@@ -41,16 +43,18 @@ func (c *Cluster) chooseDomainSocket() error {
 	case err != nil:
 		return fmt.Errorf("minicluster: dfs.domain.socket.path %s: %w", path, err)
 	}
+
 	if c.cfg.Datanodes > 1 && !strings.Contains(path, shortcircuit.PortVariable) {
 		path += "." + shortcircuit.PortVariable
 		c.log.Warn("each DataNode needs its own socket: clients must use another "+
 			"dfs.domain.socket.path, as in the cluster's client configuration", "path", path)
 	}
-	var cl client.Config
-	if err := config.ClientBindings.Fill(c.cfg.conf.Conf, &cl); err != nil {
+
+	var clientCfg client.Config
+	if err := config.ClientBindings.Fill(c.cfg.conf.Conf, &clientCfg); err != nil {
 		return fmt.Errorf("minicluster: %w", err)
 	}
-	c.shortCircuit = cl.ShortCircuit
+	c.shortCircuit = clientCfg.ShortCircuit
 	c.shortCircuit.SocketPath = path
 	return nil
 }

@@ -24,6 +24,7 @@ type T interface {
 // current user. If the test fails, the nodes' warnings are written to the test log.
 func Start(t T, cfg Config) *Cluster {
 	t.Helper()
+
 	nodeLog := new(boundedLog)
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.NewTextHandler(nodeLog, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -31,6 +32,7 @@ func Start(t T, cfg Config) *Cluster {
 	// Look up user groups without running the id command. Until exec, a forked child holds this
 	// process's ports and file locks, so a parallel test could fail to restart a node.
 	cfg.groups = usergroups.LocalFileGroups{}
+
 	c, err := New(t.Context(), cfg)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, nodeLog)
@@ -43,6 +45,7 @@ func Start(t T, cfg Config) *Cluster {
 			t.Logf("cluster log:\n%s", text)
 		}
 	})
+
 	if err := c.MakeHome(t.Context()); err != nil {
 		t.Fatalf("minicluster: %v", err)
 	}

@@ -39,37 +39,43 @@ var nodeDirName = regexp.MustCompile(`^(?:name([2-9])|data([1-9]\d{0,2}|1000)(?:
 
 // readStoredNodes returns the nodes of the latest start in dir, and any others whose directories
 // exist. Those were left out of that start, or belong to a release that wrote no nodesFile.
-func readStoredNodes(dir string) (s storedNodes, err error) {
+func readStoredNodes(dir string) (stored storedNodes, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-		return s, nil // the NameNode creates the directory, or reports why it cannot
-	} else if err != nil {
-		return s, err
+		return stored, nil // the NameNode creates the directory, or reports why it cannot
 	}
+	if err != nil {
+		return stored, err
+	}
+
 	file := filepath.Join(dir, nodesFile)
 	if text, err := os.ReadFile(file); err == nil {
-		if err := json.Unmarshal(text, &s); err != nil {
-			return s, fmt.Errorf("%s is corrupt; remove it and specify the racks and disks again: %w", file, err)
+		if err := json.Unmarshal(text, &stored); err != nil {
+			return stored, fmt.Errorf("%s is corrupt; remove it and specify the racks and disks again: %w",
+				file, err)
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return s, err
+		return stored, err
 	}
-	for _, e := range entries {
-		s.kms = s.kms || e.Name() == kmsDir
-		m := nodeDirName.FindStringSubmatch(e.Name())
-		if m == nil || e.Type().IsRegular() {
+
+	for _, entry := range entries {
+		stored.kms = stored.kms || entry.Name() == kmsDir
+		match := nodeDirName.FindStringSubmatch(entry.Name())
+		if match == nil || entry.Type().IsRegular() {
 			continue
 		}
+
 		number := func(group int) int {
-			n, _ := strconv.Atoi(m[group]) // 0 if the name lacks this part
+			n, _ := strconv.Atoi(match[group]) // 0 if the name lacks this part
 			return n
 		}
-		s.NameNodes, s.DataNodes = max(1, s.NameNodes, number(1)), max(s.DataNodes, number(2))
-		for len(s.StorageTypes) < number(3) {
-			s.StorageTypes = append(s.StorageTypes, dfs.StorageDisk.String())
+		stored.NameNodes = max(1, stored.NameNodes, number(1))
+		stored.DataNodes = max(stored.DataNodes, number(2))
+		for len(stored.StorageTypes) < number(3) {
+			stored.StorageTypes = append(stored.StorageTypes, dfs.StorageDisk.String())
 		}
 	}
-	return s, nil
+	return stored, nil
 }
 
 // ApplyStoredNodes sets the fields that describe nodes and disks, where they are zero, to what Dir
@@ -78,50 +84,61 @@ func (c *Config) ApplyStoredNodes() error {
 	if c.Dir == "" || c.stored != nil {
 		return nil
 	}
-	s, err := readStoredNodes(c.Dir)
+
+	stored, err := readStoredNodes(c.Dir)
 	if err != nil {
 		return fmt.Errorf("minicluster: %w", err)
 	}
-	c.stored = &s
-	if s.NameNodes == 0 {
+	c.stored = &stored
+	if stored.NameNodes == 0 {
 		return nil
 	}
-	c.NameNodes = cmp.Or(c.NameNodes, s.NameNodes)
-	if c.NameNodes < s.NameNodes {
-		return fmt.Errorf("minicluster: %s has %d NameNodes and cannot start with %d: omit the number, or use another directory",
-			c.Dir, s.NameNodes, c.NameNodes)
+
+	c.NameNodes = cmp.Or(c.NameNodes, stored.NameNodes)
+	if c.NameNodes < stored.NameNodes {
+		return fmt.Errorf("minicluster: %s has %d NameNodes and cannot start with %d: "+
+			"omit the number, or use another directory",
+			c.Dir, stored.NameNodes, c.NameNodes)
 	}
-	c.Datanodes = cmp.Or(c.Datanodes, s.DataNodes, -1)
+
+	c.Datanodes = cmp.Or(c.Datanodes, stored.DataNodes, -1)
 	if c.Racks == 0 && len(c.RackNames) == 0 {
-		c.RackNames = s.RackNames
+		c.RackNames = stored.RackNames
 	}
-	c.Racks, c.Capacity = cmp.Or(c.Racks, s.Racks), cmp.Or(c.Capacity, s.Capacity)
-	c.Array, c.KMS = c.Array || s.Array, c.KMS || s.kms
+	c.Racks = cmp.Or(c.Racks, stored.Racks)
+	c.Capacity = cmp.Or(c.Capacity, stored.Capacity)
+	c.Array = c.Array || stored.Array
+	c.KMS = c.KMS || stored.kms
+
 	if len(c.StorageTypes) > 0 {
 		return nil
 	}
-	for _, name := range s.StorageTypes {
-		t, ok := dfs.ParseStorageType(name)
+	for _, name := range stored.StorageTypes {
+		storageType, ok := dfs.ParseStorageType(name)
 		if !ok {
-			return fmt.Errorf("minicluster: %s: unknown storage type %q", filepath.Join(c.Dir, nodesFile), name)
+			return fmt.Errorf("minicluster: %s: unknown storage type %q",
+				filepath.Join(c.Dir, nodesFile), name)
 		}
-		c.StorageTypes = append(c.StorageTypes, t)
+		c.StorageTypes = append(c.StorageTypes, storageType)
 	}
 	return nil
 }
 
 // warnAboutOmittedNodes logs a warning if the cluster leaves out data that its directory has.
 func (c *Cluster) warnAboutOmittedNodes() {
-	s := c.cfg.stored
-	if s == nil {
+	stored := c.cfg.stored
+	if stored == nil {
 		return
 	}
+
 	const consequence = ": blocks may be missing, which keeps the NameNode in safe mode"
-	if c.cfg.Datanodes < s.DataNodes {
-		c.log.Warn("not all DataNodes of the directory are started"+consequence, "started", c.cfg.Datanodes, "of", s.DataNodes)
+	if c.cfg.Datanodes < stored.DataNodes {
+		c.log.Warn("not all DataNodes of the directory are started"+consequence,
+			"started", c.cfg.Datanodes, "of", stored.DataNodes)
 	}
-	if disks := max(1, len(c.cfg.StorageTypes)); disks < len(s.StorageTypes) {
-		c.log.Warn("not all disks of the DataNodes are used"+consequence, "used", disks, "of", len(s.StorageTypes))
+	if disks := max(1, len(c.cfg.StorageTypes)); disks < len(stored.StorageTypes) {
+		c.log.Warn("not all disks of the DataNodes are used"+consequence,
+			"used", disks, "of", len(stored.StorageTypes))
 	}
 }
 
@@ -131,15 +148,22 @@ func (c *Cluster) storeNodes() error {
 	if c.temporary {
 		return nil
 	}
-	s := storedNodes{
-		NameNodes: len(c.nameNodes), DataNodes: c.DataNodeCount(), Racks: c.cfg.Racks, Capacity: c.cfg.Capacity, Array: c.cfg.Array,
+
+	stored := storedNodes{
+		NameNodes: len(c.nameNodes),
+		DataNodes: c.DataNodeCount(),
+		Racks:     c.cfg.Racks,
+		Capacity:  c.cfg.Capacity,
+		Array:     c.cfg.Array,
 		RackNames: c.listRackNames(),
 	}
 	for _, t := range c.cfg.StorageTypes {
-		s.StorageTypes = append(s.StorageTypes, cmp.Or(t, dfs.StorageDisk).String())
+		stored.StorageTypes = append(stored.StorageTypes, cmp.Or(t, dfs.StorageDisk).String())
 	}
+
 	file := filepath.ToSlash(filepath.Join(c.cfg.Dir, nodesFile))
-	if err := vfs.OS().Publish(file, func(w io.Writer) error { return plainjson.NewEncoder(w).Encode(s) }); err != nil {
+	encode := func(w io.Writer) error { return plainjson.NewEncoder(w).Encode(stored) }
+	if err := vfs.OS().Publish(file, encode); err != nil {
 		return fmt.Errorf("minicluster: %w", err)
 	}
 	return nil

@@ -49,29 +49,32 @@ func (o *obstacle) String() string {
 func (c *Cluster) waitUntilClear(ctx context.Context, find func() *obstacle) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
+
 	_, hasDeadline := ctx.Deadline()
 	least := map[string]int64{} // the least remaining work so far, by reason
 	var last obstacle
-	var progressed, changed time.Time
-	for o := find(); o != nil; o = find() {
+	var progressedAt, changedAt time.Time
+	for current := find(); current != nil; current = find() {
 		now := time.Now()
-		if left, seen := least[o.reason]; !seen || o.left < left {
-			least[o.reason], progressed = o.left, now
+		if left, seen := least[current.reason]; !seen || current.left < left {
+			least[current.reason], progressedAt = current.left, now
 		}
-		if o.reason != last.reason || o.left < last.left {
-			changed = now
+		if current.reason != last.reason || current.left < last.left {
+			changedAt = now
 		}
-		last = *o
-		if o.isFinal && now.Sub(changed) >= o.delay {
-			return fmt.Errorf("minicluster: %s", o)
+		last = *current
+
+		if current.isFinal && now.Sub(changedAt) >= current.delay {
+			return fmt.Errorf("minicluster: %s", current)
 		}
-		if limit := o.delay + c.cfg.limits.stall; !hasDeadline && now.Sub(progressed) >= limit {
-			return fmt.Errorf("minicluster: no progress for %v: %s", limit, o)
+		if limit := current.delay + c.cfg.limits.stall; !hasDeadline && now.Sub(progressedAt) >= limit {
+			return fmt.Errorf("minicluster: no progress for %v: %s", limit, current)
 		}
+
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return fmt.Errorf("minicluster: %s: %w", o, ctx.Err())
+			return fmt.Errorf("minicluster: %s: %w", current, ctx.Err())
 		}
 	}
 	return nil
@@ -117,6 +120,7 @@ func (c *Cluster) findActiveNameNode() (*namenode.NameNode, *obstacle) {
 			return n, nil
 		}
 	}
+
 	up, all := c.countReachableNameNodes(), len(c.nameNodes)
 	switch {
 	case 2*up > all:
@@ -124,7 +128,9 @@ func (c *Cluster) findActiveNameNode() (*namenode.NameNode, *obstacle) {
 	case all == 1:
 		return nil, c.newOutage("the NameNode is stopped or unreachable")
 	}
-	return nil, c.newOutage(fmt.Sprintf("no NameNode can become active, because %d of %d are stopped or unreachable", all-up, all))
+	reason := fmt.Sprintf("no NameNode can become active, because %d of %d are stopped or unreachable",
+		all-up, all)
+	return nil, c.newOutage(reason)
 }
 
 // waitForQuorum returns the active NameNode. Unlike waitForActiveNameNode, it soon gives up if no
@@ -143,27 +149,35 @@ func (c *Cluster) waitForQuorum(ctx context.Context) (n *namenode.NameNode, err 
 // impossible or make no progress, it returns the reason.
 func (c *Cluster) WaitForRedundancy(ctx context.Context) error {
 	return c.waitUntilClear(ctx, func() *obstacle {
-		n, o := c.findActiveNameNode()
+		active, o := c.findActiveNameNode()
 		if o != nil {
 			return o
 		}
+
 		timing := c.timing.Load()
-		if o := c.compareLiveDataNodes(n, timing.deadAfter); o != nil {
+		if o := c.compareLiveDataNodes(active, timing.deadAfter); o != nil {
 			return o
 		}
-		s := n.BlockStats()
-		if s.Nodes.Stale+s.Nodes.ReportsPending+s.Nodes.PendingDead > 0 {
-			return &obstacle{reason: "the NameNode awaits heartbeats or block reports", delay: timing.deadAfter}
-		}
-		if text := n.SafeModeText(); text != "" {
+
+		stats := active.BlockStats()
+		if stats.Nodes.Stale+stats.Nodes.ReportsPending+stats.Nodes.PendingDead > 0 {
 			return &obstacle{
-				reason: "nothing is repaired in safe mode", detail: text, delay: timing.replan + timing.safeModeExtension, isFinal: true,
+				reason: "the NameNode awaits heartbeats or block reports",
+				delay:  timing.deadAfter,
 			}
 		}
-		if s.Nodes.Live > 0 && n.DelaysRepairs() {
+		if text := active.SafeModeText(); text != "" {
+			return &obstacle{
+				reason:  "nothing is repaired in safe mode",
+				detail:  text,
+				delay:   timing.replan + timing.safeModeExtension,
+				isFinal: true,
+			}
+		}
+		if stats.Nodes.Live > 0 && active.DelaysRepairs() {
 			return &obstacle{reason: "repairs wait for a DataNode to return", delay: timing.safeModeExtension}
 		}
-		return findPendingRepairs(&s, timing.replan)
+		return findPendingRepairs(&stats, timing.replan)
 	})
 }
 
@@ -174,6 +188,7 @@ func (c *Cluster) compareLiveDataNodes(n *namenode.NameNode, deadAfter time.Dura
 	for _, d := range n.Datanodes(dfs.ReportLive) {
 		live[c.dataNodeName(d.DataNodeID)] = true
 	}
+
 	for i, node := range c.listDataNodes() {
 		switch isLive := live[fmt.Sprint("dn", i+1)]; {
 		case isLive == node.isReachable():
@@ -188,21 +203,23 @@ func (c *Cluster) compareLiveDataNodes(n *namenode.NameNode, deadAfter time.Dura
 
 // findPendingRepairs returns the work that the block manager has left, or nil. replan is the time
 // in which it reconsiders the repairs that were impossible.
-func findPendingRepairs(s *blockmanager.Stats, replan time.Duration) *obstacle {
-	running := s.Blocks.PendingRepair + s.Blocks.Excess + s.Blocks.PendingDeletion + s.Parity.Forming
-	left := running + s.Blocks.LowRedundancy + s.Parity.Degraded + s.Parity.Leaving +
-		s.Blocks.ByPriority[planner.PriorityConversion]
+func findPendingRepairs(stats *blockmanager.Stats, replan time.Duration) *obstacle {
+	blocks, parity := &stats.Blocks, &stats.Parity
+	running := blocks.PendingRepair + blocks.Excess + blocks.PendingDeletion + parity.Forming
+	left := running + blocks.LowRedundancy + parity.Degraded + parity.Leaving +
+		blocks.ByPriority[planner.PriorityConversion]
 	if left == 0 {
-		open := s.Blocks.UnderConstruction - s.Blocks.Reserved
+		open := blocks.UnderConstruction - blocks.Reserved
 		if open == 0 {
 			return nil
 		}
 		return &obstacle{reason: "files are open for writing", detail: "close them first", left: open}
 	}
+
 	var reasons []string
 	var blocked, possible int64
 	for reason := range planner.NumWaitReasons {
-		count := s.Waiting[reason]
+		count := stats.Waiting[reason]
 		switch {
 		case count == 0 || reason == planner.WaitNoSource: // a lost block cannot be repaired
 			continue
@@ -213,14 +230,17 @@ func findPendingRepairs(s *blockmanager.Stats, replan time.Duration) *obstacle {
 		}
 		reasons = append(reasons, fmt.Sprintf("%s (blocks: %d)", reason.Description(), count))
 	}
-	if n := s.Blocks.Excess + s.Blocks.PendingDeletion; n > 0 {
+	if blocks.Excess+blocks.PendingDeletion > 0 {
 		reasons = append(reasons, "replicas await deletion")
 	}
-	o := &obstacle{reason: "repairs are pending", detail: strings.Join(reasons, ", "), left: left}
-	if blocked > 0 && running+possible == 0 && s.Scans == 0 {
-		o.reason, o.delay, o.isFinal = "repairs are blocked", replan, true
+
+	pending := &obstacle{reason: "repairs are pending", detail: strings.Join(reasons, ", "), left: left}
+	if blocked > 0 && running+possible == 0 && stats.Scans == 0 {
+		pending.reason = "repairs are blocked"
+		pending.delay = replan
+		pending.isFinal = true
 	}
-	return o
+	return pending
 }
 
 // nameNodeTiming holds the times that a NameNode takes to react.
