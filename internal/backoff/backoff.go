@@ -20,10 +20,11 @@ func New(initial, limit time.Duration) Exponential {
 
 // Sleep waits until d has passed or ctx is done, and returns ctx.Err().
 func Sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+
 	select {
-	case <-t.C:
+	case <-timer.C:
 	case <-ctx.Done():
 	}
 	return ctx.Err()

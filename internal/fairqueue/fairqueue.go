@@ -63,6 +63,7 @@ func New(slots int, maxPerUser func() int) *Queue {
 func (q *Queue) Join(name string) *User {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	u := q.users[name]
 	if u == nil {
 		u = &User{q: q, name: name}
@@ -112,10 +113,12 @@ func (u *User) tryTakeSlotLocked() bool {
 	if u.countWaitersLocked() > 0 {
 		return false
 	}
+
 	u.clock = max(u.clock, u.q.clock)
 	if u.q.free == 0 || u.held > 0 && u.held >= u.q.maxPerUser() {
 		return false
 	}
+
 	u.takeSlotLocked()
 	return true
 }
@@ -130,6 +133,7 @@ func (u *User) acquire(ctx context.Context, line *list.List) (Turn, error) {
 		q.mu.Unlock()
 		return q.now(), nil
 	}
+
 	if u.countWaitersLocked() == 0 {
 		q.waiting = append(q.waiting, u)
 	}
@@ -144,9 +148,12 @@ func (u *User) acquire(ctx context.Context, line *list.List) (Turn, error) {
 	case <-ctx.Done():
 	}
 	turn := q.now()
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waited += time.Duration(turn - begun)
+
+	// A slot that was granted just as ctx ended is taken already, so the caller must get it.
 	select {
 	case <-granted:
 		return turn, nil
@@ -183,9 +190,11 @@ func (u *User) Release(t Turn) {
 	used := time.Duration(q.now() - t)
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	u.clock += max(used, 1)
 	u.held--
 	q.free++
+
 	for q.free > 0 && len(q.waiting) > 0 && q.serveNextUserLocked() {
 	}
 	u.forgetIfUnusedLocked()
@@ -202,12 +211,17 @@ func (q *Queue) serveNextUserLocked() bool {
 	if next < 0 {
 		return false
 	}
+
 	u := q.waiting[next]
 	u.takeSlotLocked()
+
+	u.overtakes++
+	isReturningDue := u.overtakes > maxOvertakes && u.returning.Len() > 0
 	line := &u.arriving
-	if u.overtakes++; u.arriving.Len() == 0 || u.overtakes > maxOvertakes && u.returning.Len() > 0 {
+	if u.arriving.Len() == 0 || isReturningDue {
 		line, u.overtakes = &u.returning, 0
 	}
+
 	close(line.Front().Value.(chan struct{}))
 	u.removeWaiterLocked(line, line.Front())
 	return true

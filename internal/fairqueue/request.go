@@ -15,8 +15,8 @@ import (
 type Request struct {
 	context.Context
 	User *User
-	// Waiting, if set, is an account with another Queue, which limits the requests that are in progress
-	// without a slot, and thus their memory. If it has no room, StepAside does nothing.
+	// Waiting, if set, is an account with another Queue, which limits the requests that are in
+	// progress without a slot, and thus their memory. If that Queue is full, StepAside does nothing.
 	Waiting *User
 	// MaxTurn, if set, ends a turn after this time, which bounds the harm of an unforeseen wait.
 	MaxTurn time.Duration
@@ -52,6 +52,7 @@ func (r *Request) Acquire() error {
 	if err := r.Err(); err != nil {
 		return err
 	}
+
 	line := &r.User.arriving
 	if r.hasRun {
 		line = &r.User.returning
@@ -60,6 +61,7 @@ func (r *Request) Acquire() error {
 	if err != nil {
 		return err
 	}
+
 	r.beginTurn(turn)
 	if err = r.Err(); err != nil { // the slot and the cancellation came together
 		r.Release()
@@ -71,6 +73,7 @@ func (r *Request) beginTurn(turn Turn) {
 	r.hasRun = true
 	r.turn.Store(int64(turn))
 	r.stopWaiting()
+
 	if r.MaxTurn > 0 {
 		if r.expiry == nil {
 			r.expiry = time.AfterFunc(r.MaxTurn, func() { r.releaseSlot() })
@@ -80,11 +83,13 @@ func (r *Request) beginTurn(turn Turn) {
 	}
 }
 
-// TryWait counts the request against Waiting until its next turn, or returns false if there is no room.
+// TryWait counts the request against Waiting until its next turn. It returns false if Waiting has
+// no free slot.
 func (r *Request) TryWait() bool {
 	if r.Waiting == nil {
 		return true
 	}
+
 	turn := r.Waiting.TryAcquire()
 	if turn != 0 && !r.waitingTurn.CompareAndSwap(0, int64(turn)) {
 		r.Waiting.Release(turn)

@@ -17,6 +17,7 @@ func (q *Queue[T]) Push(v T) {
 	if q.n == len(q.buf) {
 		q.resize(max(16, 2*q.n))
 	}
+
 	i := q.head + q.n
 	if i >= len(q.buf) {
 		i -= len(q.buf)
@@ -28,17 +29,19 @@ func (q *Queue[T]) Push(v T) {
 // Pop removes and returns the oldest entry. The queue must not be empty.
 func (q *Queue[T]) Pop() T {
 	var zero T
-	v := q.buf[q.head]
+	oldest := q.buf[q.head]
 	q.buf[q.head] = zero
+
 	q.head++
 	if q.head == len(q.buf) {
 		q.head = 0
 	}
 	q.n--
+
 	if len(q.buf) > 1024 && q.n < len(q.buf)/4 {
 		q.resize(len(q.buf) / 2)
 	}
-	return v
+	return oldest
 }
 
 // Peek returns the oldest entry. The queue must not be empty.

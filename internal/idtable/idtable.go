@@ -64,6 +64,7 @@ func (t *Table) Get(id uint64) uint32 {
 	if root >= uint64(len(t.roots)) || t.roots[root] == nil {
 		return 0
 	}
+
 	n, key := t.roots[root], keyOf(id)
 	bits := uint(rootBits)
 	// path holds the unused bits of the key at its top, so that all shifts are by constants.
@@ -71,6 +72,7 @@ func (t *Table) Get(id uint64) uint32 {
 		n = &n.children[path>>(32-childBits)]
 		bits -= childBits
 	}
+
 	if n.array != nil {
 		return n.array[arrayIndex(key)]
 	}
@@ -90,6 +92,8 @@ func (n *node) searchList(key uint32, bits uint) (i int, found bool) {
 	list, want := n.list, newEntry(key, 0)
 	lo := int(uint64(key&(1<<bits-1)) * uint64(len(list)) >> bits)
 	hi := lo
+
+	// Widen the range upward or downward until it holds the position, and then search it.
 	for step := 2; hi < len(list) && list[hi] < want; step *= 2 {
 		lo, hi = hi+1, min(hi+step, len(list))
 	}
@@ -110,8 +114,10 @@ func (t *Table) Set(id uint64, slot uint32) {
 	if t.roots[root] == nil {
 		t.roots[root] = new(node)
 	}
+
 	added, emptied := t.roots[root].set(keyOf(id), slot, rootBits)
 	t.count += added
+
 	if emptied != nil && emptied != t.emptied {
 		if t.emptied != nil && t.emptied.count == 0 {
 			*t.emptied = node{}
@@ -142,6 +148,7 @@ func (n *node) set(key, slot uint32, bits uint) (added int, emptied *node) {
 		added = n.setInList(key, slot, bits)
 	}
 	n.count += int32(added)
+
 	switch {
 	case n.count == 0:
 		emptied = n
@@ -158,6 +165,7 @@ func (n *node) setInList(key, slot uint32, bits uint) (added int) {
 	if key < n.listEnd {
 		i, found = n.searchList(key, bits)
 	}
+
 	switch {
 	case found && slot != 0:
 		n.list[i] = newEntry(key, slot)
@@ -193,6 +201,7 @@ func (n *node) burst(bits uint) {
 		}
 		return
 	}
+
 	*n = node{children: new([1 << childBits]node)}
 	for _, e := range list {
 		n.set(e.key(), e.slot(), bits)

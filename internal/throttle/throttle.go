@@ -48,6 +48,7 @@ func (r *Rate) Wait(ctx context.Context, n int) error {
 		if limiter == nil {
 			break
 		}
+
 		part := min(n, limiter.Burst())
 		n -= part
 		// Avoid Limiter.WaitN, which fails early if it expects to miss ctx's deadline.

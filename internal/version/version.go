@@ -35,9 +35,9 @@ func String() string {
 }
 
 // versionFromBuildInfo returns the version to display for the one recorded at build time. For an
-// untagged build, that is a prerelease after the latest release, with the Git revision: between 0.4.0
-// and the next release, 0.4.1-dev+abcdef. Tools ignore what follows the plus sign, so that alone would
-// make it equal to the release.
+// untagged build, that is a prerelease after the latest release, with the Git revision: between
+// 0.4.0 and the next release, 0.4.1-dev+abcdef. Tools ignore what follows the plus sign, so the
+// revision alone would leave the version equal to the release.
 func versionFromBuildInfo(build string) string {
 	suffix := build
 	switch {
@@ -48,9 +48,11 @@ func versionFromBuildInfo(build string) string {
 	case strings.Contains(build, "."):
 		return build
 	}
+
 	var major, minor, patch int
 	_, _ = fmt.Sscanf(release, "%d.%d.%d", &major, &minor, &patch) // a test checks the file
-	return fmt.Sprintf("%d.%d.%d-dev+%s", major, minor, patch+1, strings.NewReplacer("-", ".", "+", ".").Replace(suffix))
+	metadata := strings.NewReplacer("-", ".", "+", ".").Replace(suffix)
+	return fmt.Sprintf("%d.%d.%d-dev+%s", major, minor, patch+1, metadata)
 }
 
 // BuildDate returns SOURCE_DATE_EPOCH if it is set, for reproducible builds. Otherwise it returns
@@ -59,6 +61,7 @@ func BuildDate() time.Time {
 	if s, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64); err == nil {
 		return time.Unix(s, 0)
 	}
+
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
 			if t, err := time.Parse(time.RFC3339, s.Value); s.Key == "vcs.time" && err == nil {
@@ -72,6 +75,7 @@ func BuildDate() time.Time {
 // Print writes the output of the version command, including the version that Hadoop clients see.
 func Print(w io.Writer, program string) {
 	fmt.Fprintf(w, "%s, Redoubt %s (Hadoop clients see %s)\n", program, String(), protocol.SoftwareVersion)
+
 	if info, ok := debug.ReadBuildInfo(); ok {
 		revision, modified := "", ""
 		for _, s := range info.Settings {
@@ -86,5 +90,6 @@ func Print(w io.Writer, program string) {
 			fmt.Fprintf(w, "Source revision %s%s\n", revision, modified)
 		}
 	}
+
 	fmt.Fprintf(w, "Built with %s for %s/%s\n", runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
