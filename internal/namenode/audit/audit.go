@@ -54,28 +54,38 @@ func New(w io.Writer, log *slog.Logger) *Log {
 	if w == nil {
 		return nil
 	}
-	a := &Log{w: w, log: log, nonEmpty: make(chan struct{}, 1), full: make(chan struct{}, 1), closing: make(chan struct{})}
-	a.changed.L = &a.mu
-	go a.run()
-	return a
+
+	l := &Log{
+		w:        w,
+		log:      log,
+		nonEmpty: make(chan struct{}, 1),
+		full:     make(chan struct{}, 1),
+		closing:  make(chan struct{}),
+	}
+	l.changed.L = &l.mu
+	go l.run()
+	return l
 }
 
 // Add buffers an audit line for caller c's operation. A background goroutine writes it shortly.
 func (l *Log) Add(now time.Time, c *protocol.Caller, e Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	for len(l.buf) >= maxBuffer && !l.stalled && !l.closed {
 		l.changed.Wait()
 	}
 	if l.closed {
 		return
 	}
+
 	before := len(l.buf)
 	if before >= maxBuffer {
 		l.lost++
 		l.unreported++
 		return
 	}
+
 	l.buf = l.text.appendLine(l.buf, now, c, e)
 	if before == 0 {
 		signalWithoutBlocking(l.nonEmpty)
@@ -96,16 +106,17 @@ func signalWithoutBlocking(c chan struct{}) {
 // run writes buffered audit lines until the Log is closed. It writes when a batch is full, or
 // flushDelay after the batch's first line was added.
 func (l *Log) run() {
-	wait := time.NewTimer(flushDelay)
-	defer wait.Stop()
+	flushTimer := time.NewTimer(flushDelay)
+	defer flushTimer.Stop()
 	var retry <-chan time.Time // lets an idle log notice that its destination has recovered
+
 	for open := true; open; {
 		select {
 		case <-retry:
 		case <-l.nonEmpty:
-			wait.Reset(flushDelay)
+			flushTimer.Reset(flushDelay)
 			select {
-			case <-wait.C:
+			case <-flushTimer.C:
 			case <-l.full:
 			case <-l.closing:
 				open = false
@@ -113,11 +124,14 @@ func (l *Log) run() {
 		case <-l.closing:
 			open = false
 		}
+
 		retry = nil
-		if lines, reported := l.takeBufferedLines(); len(lines) > 0 && !l.writeBatch(lines, reported) {
+		lines, droppedCount := l.takeBufferedLines()
+		if len(lines) > 0 && !l.writeBatch(lines, droppedCount) {
 			retry = time.After(retryDelay)
 		}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.drained = true
@@ -129,10 +143,13 @@ func (l *Log) run() {
 func (l *Log) takeBufferedLines() (lines []byte, droppedCount int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	droppedCount = l.unreported
 	if droppedCount > 0 {
-		l.buf, l.unreported = l.text.appendDroppedLinesNotice(l.buf, time.Now(), droppedCount), 0
+		l.buf = l.text.appendDroppedLinesNotice(l.buf, time.Now(), droppedCount)
+		l.unreported = 0
 	}
+
 	lines = l.buf
 	l.buf = l.spare[:0]
 	l.spare = lines
@@ -143,21 +160,24 @@ func (l *Log) takeBufferedLines() (lines []byte, droppedCount int64) {
 
 // writeBatch writes lines, and reports whether it has succeeded.
 func (l *Log) writeBatch(lines []byte, droppedCount int64) bool {
-	late := time.AfterFunc(writeTimeout, func() { l.setOutputError("is blocked", true) })
-	n, err := l.w.Write(lines)
-	late.Stop()
+	stallTimer := time.AfterFunc(writeTimeout, func() { l.setOutputError("is blocked", true) })
+	written, err := l.w.Write(lines)
+	stallTimer.Stop()
+
 	if err == nil {
 		l.setOutputError("", false)
 		return true
 	}
+
 	l.setOutputError("fails: "+err.Error(), false)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	lost := int64(bytes.Count(lines[n:], []byte("\n")))
+	lost := int64(bytes.Count(lines[written:], []byte("\n")))
 	if droppedCount > 0 && lost > 0 {
 		lost-- // the notice about dropped lines is not itself an audit line
 	}
-	l.lost, l.unreported = l.lost+lost, l.unreported+droppedCount+lost
+	l.lost += lost
+	l.unreported += droppedCount + lost
 	return false
 }
 
@@ -168,16 +188,18 @@ func (l *Log) setOutputError(problem string, stalled bool) {
 		l.mu.Unlock()
 		return // the write finished just before its timeout, so it is not stalled
 	}
-	before, lost := l.problem, l.lost
+
+	oldProblem, lost := l.problem, l.lost
 	l.problem = problem
 	l.writing = stalled
 	l.stalled = stalled
 	l.changed.Broadcast()
 	l.mu.Unlock()
+
 	switch {
-	case problem != "" && before == "":
+	case problem != "" && oldProblem == "":
 		l.log.Error("dropping audit log lines until the target recovers", "target", problem)
-	case problem == "" && before != "":
+	case problem == "" && oldProblem != "":
 		l.log.Info("the audit log target has recovered", "lost", lost)
 	}
 }
@@ -203,6 +225,7 @@ func (l *Log) Close() {
 	l.closed = true
 	l.changed.Broadcast()
 	close(l.closing)
+
 	for !l.drained && !l.stalled {
 		l.changed.Wait()
 	}

@@ -38,7 +38,8 @@ type lineFormatter struct {
 // appendTimestamp appends the timestamp that starts a line.
 func (f *lineFormatter) appendTimestamp(b []byte, now time.Time) []byte {
 	if s := now.Unix(); s != f.second {
-		f.second, f.secondText = s, now.AppendFormat(f.secondText[:0], "2006-01-02 15:04:05,")
+		f.second = s
+		f.secondText = now.AppendFormat(f.secondText[:0], "2006-01-02 15:04:05,")
 	}
 	ms := now.Nanosecond() / 1e6
 	return append(append(b, f.secondText...), '0'+byte(ms/100), '0'+byte(ms/10%10), '0'+byte(ms%10))
@@ -57,12 +58,17 @@ func (f *lineFormatter) appendLine(b []byte, now time.Time, c *protocol.Caller, 
 	} else {
 		b = append(b, " INFO FSNamesystem.audit: allowed=false"...)
 	}
-	if len(f.callerText) == 0 || string(f.user) != c.User || string(f.real) != c.RealUser || f.addr != c.Addr || f.proof != c.Auth {
+
+	isSameUser := string(f.user) == c.User && string(f.real) == c.RealUser
+	if len(f.callerText) == 0 || !isSameUser || f.addr != c.Addr || f.proof != c.Auth {
 		f.cacheCallerFields(c)
 	}
-	b = append(append(append(b, f.callerText...), "\tcmd="...), e.Cmd...)
+
+	b = append(b, f.callerText...)
+	b = append(append(b, "\tcmd="...), e.Cmd...)
 	b = appendPathOrNull(append(b, "\tsrc="...), e.Src)
 	b = appendPathOrNull(append(b, "\tdst="...), e.Dst)
+
 	b = append(b, "\tperm="...)
 	if e.Perm.Owner == "" {
 		b = append(b, "null"...)
@@ -71,6 +77,7 @@ func (f *lineFormatter) appendLine(b []byte, now time.Time, c *protocol.Caller, 
 		b = append(appendEscaped(b, e.Perm.Group), ':')
 		b = AppendPermissionString(b, e.Perm.Mode, 0)
 	}
+
 	b = append(b, "\tproto="...)
 	if c.Protocol == "" {
 		b = append(b, "rpc"...)
@@ -88,14 +95,20 @@ func (f *lineFormatter) cacheCallerFields(c *protocol.Caller) {
 	f.real = append(f.real[:0], c.RealUser...)
 	f.addr = c.Addr
 	f.proof = c.Auth
-	b, who := append(f.callerText[:0], "\tugi="...), c.User
+
+	b := append(f.callerText[:0], "\tugi="...)
+	authenticated := c.User
 	if c.RealUser != "" {
-		b, who = append(appendEscaped(b, c.User), " (auth:PROXY) via "...), c.RealUser
+		b = append(appendEscaped(b, c.User), " (auth:PROXY) via "...)
+		authenticated = c.RealUser
 	}
-	if p := c.Auth; p != nil && (p.Method == protocol.AuthKerberos || c.RealUser == "") {
-		who = p.Principal
+	if auth := c.Auth; auth != nil && (auth.Method == protocol.AuthKerberos || c.RealUser == "") {
+		authenticated = auth.Principal
 	}
-	b = append(append(append(appendEscaped(b, who), " (auth:"...), c.Auth.MethodName()...), ")\tip=/"...)
+	b = appendEscaped(b, authenticated)
+	b = append(append(b, " (auth:"...), c.Auth.MethodName()...)
+
+	b = append(b, ")\tip=/"...)
 	if c.Addr.IsValid() {
 		b = c.Addr.Unmap().AppendTo(b)
 	} else {
@@ -120,11 +133,14 @@ func appendEscaped(b []byte, s string) []byte {
 	if len(s) > maxFieldBytes {
 		return append(appendEscaped(b, s[:maxFieldBytes]), "..."...)
 	}
+
+	// Copy the prefix that needs no escapes in one piece.
 	safeLen := 0
 	for safeLen < len(s) && s[safeLen] >= ' ' && s[safeLen] < 0x7f && s[safeLen] != '"' && s[safeLen] != '\\' {
 		safeLen++
 	}
 	b = append(b, s[:safeLen]...)
+
 	for _, r := range s[safeLen:] {
 		switch {
 		case r == '"' || r == '\\':
@@ -154,6 +170,7 @@ func AppendPermissionString(b []byte, m dfs.Mode, typeLetter byte) []byte {
 	if typeLetter != 0 {
 		b = append(b, typeLetter)
 	}
+
 	const rwx = "rwxrwxrwx"
 	for i := range len(rwx) {
 		if m&(1<<(8-i)) != 0 {
@@ -162,6 +179,7 @@ func AppendPermissionString(b []byte, m dfs.Mode, typeLetter byte) []byte {
 			b = append(b, '-')
 		}
 	}
+
 	if m&dfs.Sticky != 0 {
 		if last := &b[len(b)-1]; *last == 'x' {
 			*last = 't'

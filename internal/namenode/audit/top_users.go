@@ -52,52 +52,59 @@ func (t *TopCounter) Init(now time.Time) {
 
 // RecordOperation counts one operation of type op by the given user.
 func (t *TopCounter) RecordOperation(now time.Time, op, user string) {
-	if step := int64(now.Sub(t.start) / topBucketWidth); step > t.bucket.Load() {
-		t.advanceToBucket(step)
+	if index := int64(now.Sub(t.start) / topBucketWidth); index > t.bucket.Load() {
+		t.advanceToBucket(index)
 	}
-	c := (*t.counts.Load())[opUserKey{op, user}]
-	if c == nil {
-		c = t.addCounterForUserAndOp(opUserKey{op, user})
+
+	counter := (*t.counts.Load())[opUserKey{op, user}]
+	if counter == nil {
+		counter = t.addCounterForUserAndOp(opUserKey{op, user})
 	}
-	c.current.Add(1)
+	counter.current.Add(1)
 }
 
 func (t *TopCounter) addCounterForUserAndOp(key opUserKey) *rollingCounter {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	old := *t.counts.Load()
 	if len(old) >= maxTopCounters {
 		key.user = "(others)"
 	}
-	if c := old[key]; c != nil {
-		return c
+	if counter := old[key]; counter != nil {
+		return counter
 	}
-	next, c := maps.Clone(old), new(rollingCounter)
-	next[opUserKey{key.op, strings.Clone(key.user)}] = c
+
+	counter := new(rollingCounter)
+	next := maps.Clone(old)
+	next[opUserKey{key.op, strings.Clone(key.user)}] = counter
 	t.counts.Store(&next)
-	return c
+	return counter
 }
 
 // advanceToBucket starts the time bucket with the given index, and drops idle counters.
 func (t *TopCounter) advanceToBucket(index int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	from := t.bucket.Load()
 	if index <= from {
 		return
 	}
+
 	next := map[opUserKey]*rollingCounter{}
-	for key, c := range *t.counts.Load() {
-		for s := from; s < min(index, from+int64(len(c.buckets))+1); s++ {
-			at := &c.buckets[s%int64(len(c.buckets))]
-			c.sum -= uint64(*at)
-			*at = c.current.Swap(0)
-			c.sum += uint64(*at)
+	for key, counter := range *t.counts.Load() {
+		for i := from; i < min(index, from+int64(len(counter.buckets))+1); i++ {
+			bucket := &counter.buckets[i%int64(len(counter.buckets))]
+			counter.sum -= uint64(*bucket)
+			*bucket = counter.current.Swap(0)
+			counter.sum += uint64(*bucket)
 		}
-		if c.sum > 0 || c.current.Load() > 0 {
-			next[key] = c
+		if counter.sum > 0 || counter.current.Load() > 0 {
+			next[key] = counter
 		}
 	}
+
 	t.counts.Store(&next)
 	t.bucket.Store(index)
 }
@@ -127,47 +134,59 @@ type TopWindow struct {
 
 // CountsByTimeWindow returns the operation counts and top users of the last 1, 5 and 25 minutes.
 func (t *TopCounter) CountsByTimeWindow(now time.Time) []TopWindow {
-	if step := int64(now.Sub(t.start) / topBucketWidth); step > t.bucket.Load() {
-		t.advanceToBucket(step)
+	if index := int64(now.Sub(t.start) / topBucketWidth); index > t.bucket.Load() {
+		t.advanceToBucket(index)
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	out := make([]TopWindow, len(topWindowLengths))
 	for i, length := range topWindowLengths {
-		ops, users := map[string]*OpCount{}, map[string]int64{}
-		for key, c := range *t.counts.Load() {
-			k := int64(c.current.Load()) + c.sumRecentBuckets(t.bucket.Load(), int64(length/topBucketWidth))
-			if k == 0 {
-				continue
-			}
-			op := ops[key.op]
-			if op == nil {
-				op = &OpCount{Op: key.op}
-				ops[key.op] = op
-			}
-			op.addUserCount(key.user, k)
-			users[key.user] += k
-		}
-		if len(ops) > 0 {
-			ops[AllOps] = &OpCount{Op: AllOps}
-		}
-		for user, k := range users {
-			ops[AllOps].addUserCount(user, k)
-		}
-		out[i] = TopWindow{LengthMs: length.Milliseconds(), Ops: []OpCount{}}
-		for _, op := range ops {
-			slices.SortFunc(op.Users, func(a, b UserCount) int {
-				return cmp.Or(cmp.Compare(b.Count, a.Count), strings.Compare(a.User, b.User))
-			})
-			op.Users = op.Users[:min(len(op.Users), maxTopUsers)]
-			out[i].Ops = append(out[i].Ops, *op)
-		}
-		slices.SortFunc(
-			out[i].Ops,
-			func(a, b OpCount) int { return cmp.Or(cmp.Compare(b.Total, a.Total), strings.Compare(a.Op, b.Op)) },
-		) // on a tie, the total of all operations ("*") sorts first
+		out[i] = t.summarizeWindowLocked(length)
 	}
 	return out
+}
+
+// summarizeWindowLocked returns the counts of the time window of the given length that ends now.
+func (t *TopCounter) summarizeWindowLocked(length time.Duration) TopWindow {
+	ops, users := map[string]*OpCount{}, map[string]int64{}
+	numBuckets := int64(length / topBucketWidth)
+	for key, counter := range *t.counts.Load() {
+		count := int64(counter.current.Load()) + counter.sumRecentBuckets(t.bucket.Load(), numBuckets)
+		if count == 0 {
+			continue
+		}
+		op := ops[key.op]
+		if op == nil {
+			op = &OpCount{Op: key.op}
+			ops[key.op] = op
+		}
+		op.addUserCount(key.user, count)
+		users[key.user] += count
+	}
+
+	if len(ops) > 0 {
+		ops[AllOps] = &OpCount{Op: AllOps}
+	}
+	for user, count := range users {
+		ops[AllOps].addUserCount(user, count)
+	}
+
+	window := TopWindow{LengthMs: length.Milliseconds(), Ops: []OpCount{}}
+	for _, op := range ops {
+		slices.SortFunc(op.Users, func(a, b UserCount) int {
+			return cmp.Or(cmp.Compare(b.Count, a.Count), strings.Compare(a.User, b.User))
+		})
+		op.Users = op.Users[:min(len(op.Users), maxTopUsers)]
+		window.Ops = append(window.Ops, *op)
+	}
+
+	// On a tie, the total of all operations ("*") sorts first.
+	slices.SortFunc(window.Ops, func(a, b OpCount) int {
+		return cmp.Or(cmp.Compare(b.Total, a.Total), strings.Compare(a.Op, b.Op))
+	})
+	return window
 }
 
 func (o *OpCount) addUserCount(user string, count int64) {
