@@ -28,7 +28,8 @@ func ParseAddress(s string) (Address, error) {
 	case splitErr != nil || portErr != nil || port == 0:
 		return Address{}, fmt.Errorf("%.80q is not HOST:PORT, such as localhost:8021", s)
 	case host == "0.0.0.0" || !hostPattern.MatchString(host):
-		return Address{}, fmt.Errorf("HDFS clients can't connect to %.80q: want a host name or an IPv4 address", host)
+		return Address{}, fmt.Errorf(
+			"HDFS clients can't connect to %.80q: want a host name or an IPv4 address", host)
 	}
 	return Address{host, uint16(port)}, nil
 }
@@ -52,11 +53,15 @@ func transferAddress(id *dfs.DataNodeID) Address { return Address{id.IP, id.Xfer
 // The spellings repeat once the letters have been used up.
 func (a Address) respell(n int) Address {
 	if n > 0 && a.Host == "localhost" { // musl's resolver knows no LOCALHOST
-		a.Host, n = "127.0.0.1", n-1
+		a.Host = "127.0.0.1"
+		n--
 	}
 	if _, err := netip.ParseAddr(a.Host); n > 0 && err == nil {
-		a.Host, n = "[::ffff:"+a.Host+"]", n-1
+		a.Host = "[::ffff:" + a.Host + "]"
+		n--
 	}
+
+	// Each bit of n chooses the case of one letter.
 	letters := []rune(a.Host)
 	for i, c := range letters {
 		if unicode.IsLetter(c) {
@@ -73,6 +78,13 @@ func (a Address) respell(n int) Address {
 // relocate returns a copy of a DataNode's description, with all its ports at a.
 func (a Address) relocate(node *dfs.DataNodeInfo) *dfs.DataNodeInfo {
 	public := *node
-	public.DataNodeID = dfs.DataNodeID{UUID: node.UUID, IP: a.Host, Host: a.Host, XferPort: a.Port, IPCPort: a.Port, InfoPort: a.Port}
+	public.DataNodeID = dfs.DataNodeID{
+		UUID:     node.UUID,
+		IP:       a.Host,
+		Host:     a.Host,
+		XferPort: a.Port,
+		IPCPort:  a.Port,
+		InfoPort: a.Port,
+	}
 	return &public
 }

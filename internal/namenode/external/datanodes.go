@@ -29,20 +29,24 @@ func (l *Listener) lookupDataNode(uuid string) (dfs.DataNodeID, error) {
 // hedgeDelay is how long a DataNode may be silent before the next one is asked too.
 const hedgeDelay = 2 * time.Second
 
-// askAny asks the DataNodes in order, and returns the first success, or else every error. It asks the
-// next when one fails or has been silent for delay, but gives up on none until another has succeeded.
-// It closes the other results that are io.Closers.
+// askAny asks the DataNodes in order, and returns the first success, or else every error. It asks
+// the next DataNode when one fails or has been silent for delay, but gives up on none until another
+// has succeeded. It closes the unused results that are io.Closers.
 func askAny[T any](
-	ctx context.Context, l *Listener, nodes []dfs.DataNodeID, delay time.Duration, ask func(context.Context, dfs.DataNodeID) (T, error),
+	ctx context.Context, l *Listener, nodes []dfs.DataNodeID, delay time.Duration,
+	ask func(context.Context, dfs.DataNodeID) (T, error),
 ) (value T, errs []error) {
 	if len(nodes) == 0 {
 		return value, []error{dfs.Errorf(dfs.Unavailable, "the NameNode has no location of the block")}
 	}
+
 	type result struct {
 		value T
 		err   error
 	}
 	results := make(chan result)
+
+	// Every attempt sends a result. On return, cancel the pending attempts and receive theirs.
 	ctx, cancel := context.WithCancel(ctx)
 	pending := 0
 	defer func() {
@@ -54,20 +58,24 @@ func askAny[T any](
 			}
 		}
 	}()
+
 	for len(nodes) > 0 || pending > 0 {
 		var hedge <-chan time.Time
 		if len(nodes) > 0 {
 			go func(uuid string) {
-				var r result
-				var node dfs.DataNodeID
-				if node, r.err = l.lookupDataNode(uuid); r.err == nil {
-					r.value, r.err = ask(ctx, node)
+				node, err := l.lookupDataNode(uuid)
+				if err != nil {
+					results <- result{err: err}
+					return
 				}
-				results <- r
+				response, err := ask(ctx, node)
+				results <- result{response, err}
 			}(nodes[0].UUID)
-			nodes, hedge = nodes[1:], time.After(delay)
+			nodes = nodes[1:]
+			hedge = time.After(delay)
 			pending++
 		}
+
 		select {
 		case r := <-results:
 			pending--
@@ -89,8 +97,11 @@ func (l *Listener) HandleDataNodeProtocol(srv *hadooprpc.Server) {
 	})
 }
 
-func (l *Listener) getReplicaVisibleLength(c *hadooprpc.Call, q *hdfspb.GetReplicaVisibleLengthRequest) (hadooprpc.Marshaler, error) {
+func (l *Listener) getReplicaVisibleLength(
+	c *hadooprpc.Call, req *hdfspb.GetReplicaVisibleLengthRequest,
+) (hadooprpc.Marshaler, error) {
 	fairqueue.StepAside(c.Context())
+
 	// Each call holds connections to DataNodes, so it counts like a transfer.
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
@@ -99,9 +110,11 @@ func (l *Listener) getReplicaVisibleLength(c *hadooprpc.Call, q *hdfspb.GetRepli
 	if slot == nil || !slot.AdmitUser(c.Caller.Addr.String(), false, evictionDelay) {
 		return nil, errTooManyTransfers
 	}
-	b := hdfsconv.ExtendedBlockFromProto(q.Block)
-	r, err := l.findVisibleReplica(ctx, l.cfg.Cluster.LocateBlock(b.ID), c.Caller.User, q.Block.GetPoolId(), b)
-	return &hdfspb.GetReplicaVisibleLengthResponse{Length: new(uint64(r.length))}, err
+
+	block := hdfsconv.ExtendedBlockFromProto(req.Block)
+	nodes := l.cfg.Cluster.LocateBlock(block.ID)
+	replica, err := l.findVisibleReplica(ctx, nodes, c.Caller.User, req.Block.GetPoolId(), block)
+	return &hdfspb.GetReplicaVisibleLengthResponse{Length: new(uint64(replica.length))}, err
 }
 
 // visibleReplica is a replica with its visible length in bytes.
@@ -110,35 +123,52 @@ type visibleReplica struct {
 	length int64
 }
 
-// findVisibleReplica returns a replica of b that has at least b.Length visible bytes. A client takes
-// the block for empty if the error is dfs.ReplicaNotFound, so all DataNodes must agree on that.
-func (l *Listener) findVisibleReplica(ctx context.Context, nodes []dfs.DataNodeID, user, pool string, b dfs.Block) (visibleReplica, error) {
+// findVisibleReplica returns a replica with at least block.Length visible bytes. A client takes the
+// block for empty if the error is dfs.ReplicaNotFound, so all DataNodes must agree on that error.
+func (l *Listener) findVisibleReplica(
+	ctx context.Context, nodes []dfs.DataNodeID, user, pool string, block dfs.Block,
+) (visibleReplica, error) {
 	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
-	r, errs := askAny(ctx, l, nodes, hedgeDelay, func(ctx context.Context, node dfs.DataNodeID) (visibleReplica, error) {
-		length, err := l.fetchVisibleLength(ctx, node, user, hdfsconv.ExtendedBlockToProto(pool, b))
-		if err == nil && length < b.Length {
-			err = fmt.Errorf("DataNode %s has %d of the %d bytes of %v", node.TransferAddr(), length, b.Length, b)
+
+	ask := func(ctx context.Context, node dfs.DataNodeID) (visibleReplica, error) {
+		length, err := l.fetchVisibleLength(ctx, node, user, hdfsconv.ExtendedBlockToProto(pool, block))
+		if err == nil && length < block.Length {
+			err = fmt.Errorf("DataNode %s has %d of the %d bytes of %v",
+				node.TransferAddr(), length, block.Length, block)
 		}
 		return visibleReplica{node, length}, err
-	})
+	}
+	replica, errs := askAny(ctx, l, nodes, hedgeDelay, ask)
+
 	if len(errs) == 0 {
-		return r, nil
+		return replica, nil
 	}
 	other := slices.IndexFunc(errs, func(err error) bool { return !dfs.Is(err, dfs.ReplicaNotFound) })
-	return r, errs[max(other, 0)]
+	return replica, errs[max(other, 0)]
 }
 
-func (l *Listener) fetchVisibleLength(ctx context.Context, node dfs.DataNodeID, user string, b *hdfspb.ExtendedBlock) (int64, error) {
+func (l *Listener) fetchVisibleLength(
+	ctx context.Context, node dfs.DataNodeID, user string, block *hdfspb.ExtendedBlock,
+) (int64, error) {
 	node.XferPort = node.IPCPort
-	conn, err := hadooprpc.Dial(ctx, node.TransferAddr(), hadooprpc.Options{User: user, Protocol: hdfspb.ClientDatanodeProtocol, Dial: l.cfg.Dial})
+	conn, err := hadooprpc.Dial(ctx, node.TransferAddr(), hadooprpc.Options{
+		User:     user,
+		Protocol: hdfspb.ClientDatanodeProtocol,
+		Dial:     l.cfg.Dial,
+	})
 	if err != nil {
 		return 0, err
 	}
 	defer conn.Close()
+
 	var resp hdfspb.GetReplicaVisibleLengthResponse
-	method := hadooprpc.Target{Protocol: hdfspb.ClientDatanodeProtocol, Version: hdfsrpc.Version, Method: "getReplicaVisibleLength"}
-	err = conn.Call(ctx, method, &hdfspb.GetReplicaVisibleLengthRequest{Block: b}, &resp)
+	method := hadooprpc.Target{
+		Protocol: hdfspb.ClientDatanodeProtocol,
+		Version:  hdfsrpc.Version,
+		Method:   "getReplicaVisibleLength",
+	}
+	err = conn.Call(ctx, method, &hdfspb.GetReplicaVisibleLengthRequest{Block: block}, &resp)
 	if remote, ok := errors.AsType[*hadooprpc.RemoteError](err); ok {
 		return 0, hdfsrpc.FromRemoteError(remote)
 	}

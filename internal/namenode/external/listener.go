@@ -90,10 +90,19 @@ func NewListener(port net.Listener, cfg Config) *Listener {
 	if cfg.Dial == nil {
 		cfg.Dial = hadooprpc.DialTCP
 	}
-	l := &Listener{cfg: cfg, port: port, slots: netlimit.NewSlots(cfg.MaxConns), verifiers: make(chan struct{}, maxVerifiers)}
-	l.slots.Refuser = &netlimit.Refuser{OnReject: netlimit.LogRejections(cfg.Log, "the external port", cfg.MaxConns)}
+
+	l := &Listener{
+		cfg:       cfg,
+		port:      port,
+		slots:     netlimit.NewSlots(cfg.MaxConns),
+		verifiers: make(chan struct{}, maxVerifiers),
+	}
+	l.slots.Refuser = &netlimit.Refuser{
+		OnReject: netlimit.LogRejections(cfg.Log, "the external port", cfg.MaxConns),
+	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
-	l.rpc, l.http = newConnQueue(l.ctx, port.Addr()), newConnQueue(l.ctx, port.Addr())
+	l.rpc = newConnQueue(l.ctx, port.Addr())
+	l.http = newConnQueue(l.ctx, port.Addr())
 	l.public.Store(&cfg.Public)
 	return l
 }
@@ -120,6 +129,7 @@ type LocalAddr struct{ net.Addr }
 func (l *Listener) Serve() error {
 	defer l.conns.Wait()
 	defer l.Close()
+
 	delays := backoff.New(time.Millisecond, time.Second)
 	for {
 		nc, err := l.port.Accept()
@@ -160,6 +170,7 @@ func (l *Listener) startConn(nc net.Conn) {
 		l.slots.Refuser.Refuse(nc)
 		return
 	}
+
 	l.conns.Go(func() {
 		defer slot.Release()
 		defer cancel()
@@ -167,15 +178,18 @@ func (l *Listener) startConn(nc net.Conn) {
 	})
 }
 
-// routeConn passes a connection to the server of its protocol. Otherwise it is closed when ctx ends.
+// routeConn passes a connection to the server of its protocol. A connection that neither the RPC
+// server nor the HTTP server takes is closed when ctx ends.
 func (l *Listener) routeConn(ctx context.Context, nc net.Conn, slot *netlimit.Slot) {
 	keepOpen := context.AfterFunc(ctx, func() { _ = nc.Close() }) // the other side notices
+
 	head := make([]byte, 1)
 	timer := time.AfterFunc(firstByteTimeout, func() { _ = nc.Close() })
 	_, err := io.ReadFull(nc, head)
 	if !timer.Stop() || err != nil {
 		return
 	}
+
 	conn := &peekedConn{nc, head}
 	var server *connQueue
 	switch first := head[0]; {
@@ -189,6 +203,7 @@ func (l *Listener) routeConn(ctx context.Context, nc net.Conn, slot *netlimit.Sl
 	default: // TLS, SASL, or no protocol of HDFS
 		return
 	}
+
 	if keepOpen() {
 		server.offer(ctx, conn)
 	}
@@ -221,7 +236,7 @@ func closeWrite(nc net.Conn) error {
 	return nc.Close()
 }
 
-// connQueue is a net.Listener for connections that another one has accepted.
+// connQueue is a net.Listener for connections that another listener has accepted.
 type connQueue struct {
 	addr   net.Addr
 	conns  chan net.Conn

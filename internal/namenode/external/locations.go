@@ -49,6 +49,7 @@ func (r readLocations) convertFile(file *dfs.LocatedBlocks) *dfs.LocatedBlocks {
 	if file == nil {
 		return nil
 	}
+
 	public := *file
 	public.Blocks = make([]dfs.LocatedBlock, len(file.Blocks))
 	for i, b := range file.Blocks {
@@ -60,7 +61,9 @@ func (r readLocations) convertFile(file *dfs.LocatedBlocks) *dfs.LocatedBlocks {
 	return &public
 }
 
-func (n *publicNameNode) BlockLocations(c *protocol.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error) {
+func (n *publicNameNode) BlockLocations(
+	c *protocol.Caller, path string, offset, length int64,
+) (*dfs.LocatedBlocks, error) {
 	file, err := n.NameNode.BlockLocations(c, path, offset, length)
 	return n.l.newReadLocations().convertFile(file), err
 }
@@ -73,7 +76,9 @@ func (n *publicNameNode) LocatedFileInfo(c *protocol.Caller, path string, open b
 	return entry, err
 }
 
-func (n *publicNameNode) Listing(c *protocol.Caller, path, startAfter string, located bool) (*dfs.Listing, error) {
+func (n *publicNameNode) Listing(
+	c *protocol.Caller, path, startAfter string, located bool,
+) (*dfs.Listing, error) {
 	page, err := n.NameNode.Listing(c, path, startAfter, located)
 	if page != nil && located {
 		locations := n.l.newReadLocations()
@@ -84,7 +89,9 @@ func (n *publicNameNode) Listing(c *protocol.Caller, path, startAfter string, lo
 	return page, err
 }
 
-func (n *publicNameNode) VisitListing(c *protocol.Caller, path, startAfter string, located bool, visit func(protocol.ListingView)) error {
+func (n *publicNameNode) VisitListing(
+	c *protocol.Caller, path, startAfter string, located bool, visit func(protocol.ListingView),
+) error {
 	if !located {
 		return n.NameNode.VisitListing(c, path, startAfter, located, visit)
 	}
@@ -103,51 +110,65 @@ func (p publicListing) Entry(e *dfs.ListEntry, i int) {
 	e.Blocks = p.locations.convertFile(e.Blocks)
 }
 
-// convertPipeline returns a copy of b, which may be nil, for a writer. existing lists the members
-// that the writer already has, which keep their addresses, or it would take them for new ones. A new
-// member has the address of none of them, nor of a failed one, since hdfs-native finds it that way.
+// convertPipeline returns a copy of block, which may be nil, for a writer. existing lists the
+// members that the writer already has. They keep their addresses, or the writer would take them for
+// new members. A new member has the address of no existing or failed member, since hdfs-native
+// recognizes it by that.
 //
 // With HA, the members are at different NameNodes' addresses. If a NameNode dies, its writers thus
 // lose one member, and continue through the next. The internal blocks of a block group are written
 // all at once, so they have only this NameNode's address, which is known to work.
-func (l *Listener) convertPipeline(b *dfs.LocatedBlock, existing, failed []dfs.DataNodeID) *dfs.LocatedBlock {
-	if b == nil {
+func (l *Listener) convertPipeline(
+	block *dfs.LocatedBlock, existing, failed []dfs.DataNodeID,
+) *dfs.LocatedBlock {
+	if block == nil {
 		return nil
 	}
+
 	listeners := []Address{l.PublicAddress()}
 	if l.cfg.Peers != nil {
 		listeners = append(listeners, l.cfg.Peers()...)
 	}
+
+	// Find an address for each new member, alternating between the NameNodes.
 	used := map[Address]bool{}
 	for _, id := range slices.Concat(existing, failed) {
 		used[transferAddress(&id)] = true
 	}
 	var unused []Address
-	for i := range len(b.Locs) + len(used) {
-		if a := listeners[i%len(listeners)].respell(i / len(listeners)); !used[a] {
-			unused = append(unused, a)
+	for i := range len(block.Locs) + len(used) {
+		if addr := listeners[i%len(listeners)].respell(i / len(listeners)); !used[addr] {
+			unused = append(unused, addr)
 		}
 	}
-	public := *b
-	public.Locs = slices.Clone(b.Locs)
-	for i, loc := range b.Locs {
-		a, uuids := listeners[0], []string{loc.Node.UUID}
-		if j := slices.IndexFunc(existing, func(id dfs.DataNodeID) bool { return id.UUID == loc.Node.UUID }); j >= 0 {
-			a = transferAddress(&existing[j])
-		} else if !b.ID.IsStriped() && len(unused) > 0 {
-			a, unused = unused[0], unused[1:]
+
+	public := *block
+	public.Locs = slices.Clone(block.Locs)
+	for i, loc := range block.Locs {
+		addr := listeners[0]
+		uuids := []string{loc.Node.UUID}
+		if j := slices.IndexFunc(existing, hasUUID(loc.Node.UUID)); j >= 0 {
+			addr = transferAddress(&existing[j])
+		} else if !block.ID.IsStriped() && len(unused) > 0 {
+			addr, unused = unused[0], unused[1:]
 			for _, source := range existing {
 				uuids = append(uuids, source.UUID)
 			}
 		}
-		public.Locs[i].Node = a.relocate(loc.Node)
+		public.Locs[i].Node = addr.relocate(loc.Node)
 		public.Locs[i].Storage = strings.Join(uuids, ",") + "/" + loc.Storage
 	}
 	return &public
 }
 
-// splitStorageID returns the parts of an external writer's storage ID, UUID[,SOURCE...]/STORAGE. A member
-// that joins a pipeline has the UUIDs of the other members as its sources. uuid is "" for any other ID.
+// hasUUID returns a predicate for the DataNode with the given UUID.
+func hasUUID(uuid string) func(dfs.DataNodeID) bool {
+	return func(id dfs.DataNodeID) bool { return id.UUID == uuid }
+}
+
+// splitStorageID returns the parts of an external writer's storage ID, UUID[,SOURCE...]/STORAGE. A
+// member that joins a pipeline has the UUIDs of the other members as its sources. uuid is "" for an
+// ID of any other form.
 func splitStorageID(id string) (uuid string, sources []string, storage string) {
 	prefix, storage, ok := strings.Cut(id, "/")
 	if !ok {
@@ -163,59 +184,77 @@ func restoreStorageIDs(ids []string) {
 	}
 }
 
-func (n *publicNameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest) (*dfs.LocatedBlock, error) {
+func (n *publicNameNode) AddBlock(
+	ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest,
+) (*dfs.LocatedBlock, error) {
 	b, err := n.NameNode.AddBlock(ctx, c, req)
 	return n.l.convertPipeline(b, nil, nil), err
 }
 
-func (n *publicNameNode) ReserveSmallFile(ctx context.Context, c *protocol.Caller, req *protocol.SmallFileRequest) (*dfs.LocatedBlock, error) {
+func (n *publicNameNode) ReserveSmallFile(
+	ctx context.Context, c *protocol.Caller, req *protocol.SmallFileRequest,
+) (*dfs.LocatedBlock, error) {
 	b, err := n.NameNode.ReserveSmallFile(ctx, c, req)
 	return n.l.convertPipeline(b, nil, nil), err
 }
 
-func (n *publicNameNode) Append(ctx context.Context, c *protocol.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error) {
+func (n *publicNameNode) Append(
+	ctx context.Context, c *protocol.Caller, path, holder string, flags uint32,
+) (*dfs.LocatedBlock, *dfs.FileStatus, error) {
 	b, status, err := n.NameNode.Append(ctx, c, path, holder, flags)
 	return n.l.convertPipeline(b, nil, nil), status, err
 }
 
-// AdditionalDatanode offers a dropped member again if there is no spare DataNode. A writer that loses its
-// connection blames the first member, although the tunnel or the relaying NameNode may have failed. For a
-// writer that can wait, the NameNode has done that already.
-func (n *publicNameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
+// AdditionalDatanode offers a dropped member again if there is no spare DataNode. A writer that
+// loses its connection blames the first member, although the tunnel or the relaying NameNode may
+// have failed. For a writer that can wait, the NameNode has made that offer already.
+func (n *publicNameNode) AdditionalDatanode(
+	ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest,
+) (*dfs.LocatedBlock, error) {
 	restoreStorageIDs(req.Storages)
-	b, err := n.NameNode.AdditionalDatanode(ctx, c, req)
-	if err == nil && req.NoWait && req.Count > 0 && len(b.Locs) <= len(req.Existing) {
-		if uuid, ok := n.l.findWronglyBlamed(ctx, req.Exclude, b); ok {
+	block, err := n.NameNode.AdditionalDatanode(ctx, c, req)
+
+	if err == nil && req.NoWait && req.Count > 0 && len(block.Locs) <= len(req.Existing) {
+		if uuid, ok := n.l.findWronglyBlamed(ctx, req.Exclude, block); ok {
 			again := *req
-			again.Exclude = slices.DeleteFunc(slices.Clone(req.Exclude), func(id dfs.DataNodeID) bool { return id.UUID == uuid })
-			b, err = n.NameNode.AdditionalDatanode(ctx, c, &again)
+			again.Exclude = slices.DeleteFunc(slices.Clone(req.Exclude), hasUUID(uuid))
+			block, err = n.NameNode.AdditionalDatanode(ctx, c, &again)
 		}
 	}
-	return n.l.convertPipeline(b, req.Existing, req.Exclude), err
+	return n.l.convertPipeline(block, req.Existing, req.Exclude), err
 }
 
-// findWronglyBlamed returns the last of a writer's failed DataNodes, if it has failed only once and still
-// responds with its replica of b. The setup of the pipeline then checks that replica like the others.
-func (l *Listener) findWronglyBlamed(ctx context.Context, failed []dfs.DataNodeID, b *dfs.LocatedBlock) (uuid string, ok bool) {
+// findWronglyBlamed returns the last of a writer's failed DataNodes, if it has failed only once and
+// still responds with its replica of block. The setup of the pipeline then checks that replica like
+// the others.
+func (l *Listener) findWronglyBlamed(
+	ctx context.Context, failed []dfs.DataNodeID, block *dfs.LocatedBlock,
+) (uuid string, ok bool) {
 	last := len(failed) - 1
-	if last < 0 || slices.IndexFunc(failed, func(id dfs.DataNodeID) bool { return id.UUID == failed[last].UUID }) != last {
+	if last < 0 || slices.IndexFunc(failed, hasUUID(failed[last].UUID)) != last {
 		return "", false
 	}
+
 	fairqueue.StepAside(ctx)
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	_, err := l.findVisibleReplica(ctx, failed[last:], l.cfg.Superuser, b.PoolID, dfs.Block{ID: b.ID, GenStamp: b.GenStamp})
+	anyLength := dfs.Block{ID: block.ID, GenStamp: block.GenStamp}
+	_, err := l.findVisibleReplica(ctx, failed[last:], l.cfg.Superuser, block.PoolID, anyLength)
 	return failed[last].UUID, err == nil
 }
 
-func (n *publicNameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error {
+func (n *publicNameNode) UpdatePipeline(
+	ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest,
+) error {
 	restoreStorageIDs(req.Storages)
 	return n.NameNode.UpdatePipeline(ctx, c, req)
 }
 
 // ReportBadBlocks drops the reports about replicated blocks, because the client cannot tell which
 // replica the relay has read. The relay reports that one when the client reads again.
-func (n *publicNameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, blocks []protocol.BadBlock) error {
+func (n *publicNameNode) ReportBadBlocks(
+	ctx context.Context, c *protocol.Caller, blocks []protocol.BadBlock,
+) error {
 	blocks = slices.DeleteFunc(blocks, func(b protocol.BadBlock) bool { return !b.Block.ID.IsStriped() })
 	return n.NameNode.ReportBadBlocks(ctx, c, blocks)
 }

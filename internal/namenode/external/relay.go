@@ -31,7 +31,8 @@ const (
 	groupChecksumDelay = 20 * time.Second
 )
 
-var errTooManyTransfers = dfs.Errorf(dfs.Unavailable, "too many connections: the NameNode's external port has reached its limit")
+var errTooManyTransfers = dfs.Errorf(dfs.Unavailable,
+	"too many connections: the NameNode's external port has reached its limit")
 
 // relay serves one data transfer connection. It decodes each request and response, and copies the
 // packets between the sockets, with splice(2) on Linux.
@@ -45,7 +46,13 @@ type relay struct {
 }
 
 func newRelay(ctx context.Context, l *Listener, conn *peekedConn, slot *netlimit.Slot) *relay {
-	r := &relay{Listener: l, ctx: ctx, slot: slot, input: io.LimitedReader{R: conn}, idle: datatransfer.ConnPool{Limit: maxIdleConns}}
+	r := &relay{
+		Listener: l,
+		ctx:      ctx,
+		slot:     slot,
+		input:    io.LimitedReader{R: conn},
+		idle:     datatransfer.ConnPool{Limit: maxIdleConns},
+	}
 	r.client = &datatransfer.Conn{Net: conn.Conn, Reader: datatransfer.NewReader(&r.input)}
 	return r
 }
@@ -55,24 +62,27 @@ func (r *relay) serve() {
 	defer r.drainClient()
 	defer r.idle.Close()
 	defer r.client.ReleaseBuffer()
-	from, _, _ := net.SplitHostPort(r.client.Net.RemoteAddr().String()) // "" is as good a key
-	for wait := firstByteTimeout; ; wait = idleTimeout {
+
+	clientHost, _, _ := net.SplitHostPort(r.client.Net.RemoteAddr().String()) // "" is as good a key
+	for timeout := firstByteTimeout; ; timeout = idleTimeout {
 		r.input.N = maxRequestSize
-		if r.client.Net.SetReadDeadline(time.Now().Add(wait)) != nil {
+		if r.client.Net.SetReadDeadline(time.Now().Add(timeout)) != nil {
 			return
 		}
-		q, err := r.client.ReadOp()
+		req, err := r.client.ReadOp()
 		if err != nil || r.client.Net.SetReadDeadline(time.Time{}) != nil {
 			return
 		}
-		if !r.slot.AdmitUser(from, false, evictionDelay) {
+
+		if !r.slot.AdmitUser(clientHost, false, evictionDelay) {
 			r.slots.Refuser.RecordRejection(r.client.Net.RemoteAddr())
 			r.sendError(errTooManyTransfers)
 			return
 		}
-		if !r.relayOp(q) {
+		if !r.relayOp(req) {
 			return
 		}
+
 		r.slot.MarkIdle()
 		r.client.ReleaseBufferIfEmpty()
 	}
@@ -88,46 +98,53 @@ func (r *relay) drainClient() {
 }
 
 // relayOp relays one operation, and reports whether the connection can take another.
-func (r *relay) relayOp(q datatransfer.Request) (keepAlive bool) {
-	switch q := q.(type) {
+func (r *relay) relayOp(req datatransfer.Request) (keepAlive bool) {
+	switch req := req.(type) {
 	case *datatransfer.ReadRequest:
-		return r.relayRead(q)
+		return r.relayRead(req)
 	case *datatransfer.WriteRequest:
-		r.relayWrite(q)
+		r.relayWrite(req)
 		return false
 	case *datatransfer.TransferRequest:
-		return r.relayTransfer(q)
+		return r.relayTransfer(req)
 	case *datatransfer.ChecksumRequest:
-		return r.relayCall(q, r.cfg.Cluster.LocateBlock(q.Block.ID), hedgeDelay)
+		return r.relayCall(req, r.cfg.Cluster.LocateBlock(req.Block.ID), hedgeDelay)
 	case *datatransfer.GroupChecksumRequest:
-		return r.relayGroupChecksum(q)
+		return r.relayGroupChecksum(req)
 	}
-	r.refuse(q.Op().String())
+	r.refuse(req.Op().String())
 	return false
 }
 
 // refuse responds to a request that only DataNodes and the balancer send.
 func (r *relay) refuse(what string) {
-	r.sendResponse(&datatransfer.Response{Status: datatransfer.StatusUnsupported, Message: what + " is not served on the external port"})
+	r.sendResponse(&datatransfer.Response{
+		Status:  datatransfer.StatusUnsupported,
+		Message: what + " is not served on the external port",
+	})
 }
 
-func (r *relay) relayGroupChecksum(q *datatransfer.GroupChecksumRequest) (keepAlive bool) {
+func (r *relay) relayGroupChecksum(req *datatransfer.GroupChecksumRequest) (keepAlive bool) {
 	var nodes []dfs.DataNodeID
 	var registered []datatransfer.InternalBlockLocation
-	for _, loc := range q.Locations {
+	for _, loc := range req.Locations {
 		if node, err := r.lookupDataNode(loc.Node.UUID); err == nil {
 			loc.Node = node
-			nodes, registered = append(nodes, node), append(registered, loc)
+			nodes = append(nodes, node)
+			registered = append(registered, loc)
 		}
 	}
-	q.Locations = registered
-	return r.relayCall(q, nodes[:min(len(nodes), q.Policy.TotalUnits())], groupChecksumDelay)
+
+	req.Locations = registered
+	return r.relayCall(req, nodes[:min(len(nodes), req.Policy.TotalUnits())], groupChecksumDelay)
 }
 
 // relayCall relays an operation that ends with its response to any of the given DataNodes. If none
 // responds, neither does the relay, because colinmarc/hdfs takes any response for a checksum.
-func (r *relay) relayCall(q datatransfer.Request, nodes []dfs.DataNodeID, delay time.Duration) (keepAlive bool) {
-	up, err := r.callAny(q, nodes, delay)
+func (r *relay) relayCall(
+	req datatransfer.Request, nodes []dfs.DataNodeID, delay time.Duration,
+) (keepAlive bool) {
+	up, err := r.callAny(req, nodes, delay)
 	if err != nil {
 		if refusal, ok := errors.AsType[*refusalError](err); ok {
 			r.sendResponse(refusal.resp)
@@ -150,18 +167,23 @@ type refusalError struct{ resp *datatransfer.Response }
 
 func (e *refusalError) Error() string { return e.resp.Err().Error() }
 
-// callAny sends q to the DataNodes until one accepts it; see askAny. If none does, it prefers the error
-// that makes the client fetch a new block token, and then any other *refusalError.
-func (r *relay) callAny(q datatransfer.Request, nodes []dfs.DataNodeID, delay time.Duration) (*upstream, error) {
+// callAny sends req to the DataNodes until one accepts it; see askAny. If none does, callAny prefers
+// the error that makes the client fetch a new block token, and then any other *refusalError.
+func (r *relay) callAny(
+	req datatransfer.Request, nodes []dfs.DataNodeID, delay time.Duration,
+) (*upstream, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, stallTimeout)
 	defer cancel()
-	up, errs := askAny(ctx, r.Listener, nodes, delay, func(ctx context.Context, node dfs.DataNodeID) (*upstream, error) {
-		return r.callDataNode(ctx, node, q)
-	})
+	call := func(ctx context.Context, node dfs.DataNodeID) (*upstream, error) {
+		return r.callDataNode(ctx, node, req)
+	}
+	up, errs := askAny(ctx, r.Listener, nodes, delay, call)
+
 	var best *refusalError
 	for _, err := range errs {
-		if e, ok := errors.AsType[*refusalError](err); ok && (best == nil || e.resp.Status == datatransfer.StatusErrorToken) {
-			best = e
+		refusal, ok := errors.AsType[*refusalError](err)
+		if ok && (best == nil || refusal.resp.Status == datatransfer.StatusErrorToken) {
+			best = refusal
 		}
 	}
 	if best != nil {
@@ -170,8 +192,10 @@ func (r *relay) callAny(q datatransfer.Request, nodes []dfs.DataNodeID, delay ti
 	return up, errors.Join(errs...)
 }
 
-// callDataNode sends q to a DataNode, on an idle connection if there is one that still works.
-func (r *relay) callDataNode(ctx context.Context, node dfs.DataNodeID, q datatransfer.Request) (*upstream, error) {
+// callDataNode sends req to a DataNode, on an idle connection if there is one that still works.
+func (r *relay) callDataNode(
+	ctx context.Context, node dfs.DataNodeID, req datatransfer.Request,
+) (*upstream, error) {
 	conn := r.idle.Get(node.TransferAddr())
 	isReused := conn != nil
 	if !isReused {
@@ -181,11 +205,12 @@ func (r *relay) callDataNode(ctx context.Context, node dfs.DataNodeID, q datatra
 		}
 		conn = datatransfer.NewConn(nc)
 	}
+
 	keepOpen := context.AfterFunc(ctx, func() { _ = conn.Close() }) // closing aborts the call
 	var resp *datatransfer.Response
 	err := conn.Net.SetDeadline(time.Time{})
 	if err == nil {
-		resp, err = conn.Call(q)
+		resp, err = conn.Call(req)
 	}
 	if !keepOpen() {
 		err = ctx.Err()
@@ -193,19 +218,23 @@ func (r *relay) callDataNode(ctx context.Context, node dfs.DataNodeID, q datatra
 	if err == nil && resp.Status == datatransfer.StatusSuccess {
 		return &upstream{conn, node, resp}, nil
 	}
+
 	conn.CloseAndReleaseBuffer()
 	switch {
 	case err == nil:
 		return nil, &refusalError{resp}
-	case isReused && ctx.Err() == nil:
-		return r.callDataNode(ctx, node, q)
+	case isReused && ctx.Err() == nil: // the DataNode may have closed the idle connection
+		return r.callDataNode(ctx, node, req)
 	}
 	return nil, fmt.Errorf("DataNode %s: %w", node.TransferAddr(), err)
 }
 
 // sendResponse sends a response to the client, and reports whether it could.
 func (r *relay) sendResponse(resp *datatransfer.Response) bool {
-	return r.client.Net.SetWriteDeadline(time.Now().Add(stallTimeout)) == nil && r.client.SendResponse(resp) == nil
+	if r.client.Net.SetWriteDeadline(time.Now().Add(stallTimeout)) != nil {
+		return false
+	}
+	return r.client.SendResponse(resp) == nil
 }
 
 // sendError sends the response of a *refusalError, or else one with the error's text.

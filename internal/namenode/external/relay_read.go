@@ -43,7 +43,8 @@ type blockHistory struct {
 	// reader is a hash of the last reader's name, until it confirms. Through a tunnel, its retry may
 	// arrive before the end of its earlier connection.
 	reader uint32
-	// isAbandoned means that the last read to end was not confirmed. hdfs-native retries under a new name.
+	// isAbandoned means that the last read to end was not confirmed. It reveals a retry by
+	// hdfs-native, which retries under a new name.
 	isAbandoned bool
 }
 
@@ -56,49 +57,55 @@ func (h *readHistory) lookupLocked(block dfs.BlockID) *blockHistory {
 }
 
 // begin records a read, and reports whether it may be a retry. It may also follow a seek.
-func (h *readHistory) begin(q *datatransfer.ReadRequest) (mayBeRetry bool) {
-	reader := crc32.ChecksumIEEE([]byte(q.Client))
+func (h *readHistory) begin(req *datatransfer.ReadRequest) (mayBeRetry bool) {
+	reader := crc32.ChecksumIEEE([]byte(req.Client))
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	b := h.lookupLocked(q.Block.ID)
-	mayBeRetry = b.isAbandoned || b.reader == reader
-	b.reader = reader
+	history := h.lookupLocked(req.Block.ID)
+	mayBeRetry = history.isAbandoned || history.reader == reader
+	history.reader = reader
 	return mayBeRetry
 }
 
 // end records whether a client has confirmed that it received all that it asked for.
-func (h *readHistory) end(q *datatransfer.ReadRequest, isConfirmed bool) {
-	reader := crc32.ChecksumIEEE([]byte(q.Client))
+func (h *readHistory) end(req *datatransfer.ReadRequest, isConfirmed bool) {
+	reader := crc32.ChecksumIEEE([]byte(req.Client))
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	b := h.lookupLocked(q.Block.ID)
-	b.isAbandoned = !isConfirmed
-	if isConfirmed && b.reader == reader {
-		b.reader = 0
+	history := h.lookupLocked(req.Block.ID)
+	history.isAbandoned = !isConfirmed
+	if isConfirmed && history.reader == reader {
+		history.reader = 0
 	}
 }
 
-func (r *relay) relayRead(q *datatransfer.ReadRequest) (keepAlive bool) {
-	nodes := r.cfg.Cluster.LocateBlock(q.Block.ID)
-	up, err := r.callAny(q, nodes, hedgeDelay)
+func (r *relay) relayRead(req *datatransfer.ReadRequest) (keepAlive bool) {
+	nodes := r.cfg.Cluster.LocateBlock(req.Block.ID)
+	up, err := r.callAny(req, nodes, hedgeDelay)
 	if err != nil {
 		r.sendError(err)
 		return false
 	}
-	read := &blockRead{relay: r, q: q}
+
+	read := &blockRead{relay: r, req: req}
 	read.setSource(up)
 	defer read.closeSource()
 	if up.resp.Read == nil || !r.sendResponse(up.resp) {
 		return false
 	}
+
 	var status datatransfer.Status
-	mayBeRetry := r.reads.begin(q)
-	if (mayBeRetry || q.Length <= maxSmallRead) && up.resp.Read.Checksum.BytesPer <= maxVerifiedChunk && r.tryAcquireVerifier() {
+	mayBeRetry := r.reads.begin(req)
+	shouldVerify := mayBeRetry || req.Length <= maxSmallRead
+	canVerify := up.resp.Read.Checksum.BytesPer <= maxVerifiedChunk
+	if shouldVerify && canVerify && r.tryAcquireVerifier() {
 		status, err = read.relayVerified(nodes)
 	} else {
 		status, err = read.splice()
 	}
-	r.reads.end(q, err == nil && (status == datatransfer.StatusChecksumOK || status == datatransfer.StatusSuccess))
+
+	isGoodStatus := status == datatransfer.StatusChecksumOK || status == datatransfer.StatusSuccess
+	r.reads.end(req, err == nil && isGoodStatus)
 	return err == nil
 }
 
@@ -114,7 +121,7 @@ func (l *Listener) tryAcquireVerifier() bool {
 // blockRead is a READ_BLOCK whose response has been sent.
 type blockRead struct {
 	*relay
-	q        *datatransfer.ReadRequest
+	req      *datatransfer.ReadRequest
 	source   *upstream   // nil once it is among the idle connections
 	keepOpen func() bool // stops the end of relay.ctx from closing source
 }
@@ -156,18 +163,20 @@ func (b *blockRead) splice() (datatransfer.Status, error) {
 			_ = b.client.Close() // as the DataNode has done; this also ends the wait for the status
 		}
 	})
+
 	status, err := b.client.ReadClientReadStatus()
 	if err == nil {
 		_ = b.source.SendClientReadStatus(status) // the read has ended either way
 	}
+
 	_ = b.source.Close()                               // interrupts the copier's read
 	_ = b.client.Net.SetWriteDeadline(time.Unix(1, 0)) // and its write
 	copier.Wait()
 	return status, err
 }
 
-// relayVerified copies the packets and the client's status, and keeps the source's connection for reuse.
-// It releases the caller's verifier.
+// relayVerified copies the packets and the client's status, and keeps the source's connection for
+// reuse. It releases the caller's verifier.
 func (b *blockRead) relayVerified(nodes []dfs.DataNodeID) (datatransfer.Status, error) {
 	err := b.copyVerified(nodes)
 	b.source.ReleaseBufferIfEmpty()
@@ -175,6 +184,7 @@ func (b *blockRead) relayVerified(nodes []dfs.DataNodeID) (datatransfer.Status, 
 	if err != nil {
 		return 0, err
 	}
+
 	if err := b.client.Net.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
 		return 0, err
 	}
@@ -186,22 +196,27 @@ func (b *blockRead) relayVerified(nodes []dfs.DataNodeID) (datatransfer.Status, 
 	return status, err
 }
 
-// copyVerified copies the packets one by one. If one is corrupt or does not arrive, it continues from
-// another of the given DataNodes. If there is none, the client gets what a direct reader would.
+// copyVerified copies the packets one by one. If a packet is corrupt or does not arrive, it
+// continues from another of the given DataNodes. If no DataNode is left, the client gets what a
+// direct reader would get.
 func (b *blockRead) copyVerified(nodes []dfs.DataNodeID) error {
-	sum, offset := b.source.resp.Read.Checksum, b.source.resp.Read.ChunkOffset
-	var p datatransfer.Packet
+	checksum := b.source.resp.Read.Checksum
+	offset := b.source.resp.Read.ChunkOffset
+	var packet datatransfer.Packet
 	var head, sums []byte
+
 	for seqno := int64(0); ; {
 		if err := b.renewDeadlines(); err != nil {
 			return err
 		}
-		err := b.source.ReadPacket(&p)
-		if isCorrupt := err == nil && sum.Verify(p.Checksums, p.Data) >= 0; len(nodes) > 0 && (isCorrupt || err != nil) {
+
+		err := b.source.ReadPacket(&packet)
+		isCorrupt := err == nil && checksum.Verify(packet.Checksums, packet.Data) >= 0
+		if len(nodes) > 0 && (isCorrupt || err != nil) {
 			if isCorrupt {
 				b.reportCorruptSource()
 			}
-			nodes = slices.DeleteFunc(nodes, func(n dfs.DataNodeID) bool { return n.UUID == b.source.node.UUID })
+			nodes = slices.DeleteFunc(nodes, hasUUID(b.source.node.UUID))
 			if b.replaceSource(nodes, offset) {
 				continue
 			}
@@ -210,13 +225,18 @@ func (b *blockRead) copyVerified(nodes []dfs.DataNodeID) error {
 		if err != nil {
 			return err
 		}
-		p.Seqno, seqno, offset = seqno, seqno+1, p.Offset+int64(len(p.Data))
-		head, sums = datatransfer.AppendPacketWithoutData(head[:0], &p.Header, len(p.Checksums))
-		copy(sums, p.Checksums)
-		if _, err := (&net.Buffers{head, p.Data}).WriteTo(b.client.Net); err != nil {
+
+		// Renumber the packet, because the client must not notice a change of the source.
+		packet.Seqno = seqno
+		seqno++
+		offset = packet.Offset + int64(len(packet.Data))
+
+		head, sums = datatransfer.AppendPacketWithoutData(head[:0], &packet.Header, len(packet.Checksums))
+		copy(sums, packet.Checksums)
+		if _, err := (&net.Buffers{head, packet.Data}).WriteTo(b.client.Net); err != nil {
 			return err
 		}
-		if p.Last {
+		if packet.Last {
 			return nil
 		}
 	}
@@ -224,24 +244,30 @@ func (b *blockRead) copyVerified(nodes []dfs.DataNodeID) error {
 
 // replaceSource continues the read at offset, a chunk boundary, from any of the given DataNodes.
 func (b *blockRead) replaceSource(nodes []dfs.DataNodeID, offset int64) bool {
-	rest := *b.q
-	rest.Offset, rest.Length = offset, b.q.Offset+b.q.Length-offset
+	rest := *b.req
+	rest.Offset = offset
+	rest.Length = b.req.Offset + b.req.Length - offset
 	up, err := b.callAny(&rest, nodes, hedgeDelay)
 	if err != nil {
 		return false
 	}
-	if info := up.resp.Read; info == nil || info.Checksum != b.source.resp.Read.Checksum || info.ChunkOffset != offset {
+
+	info := up.resp.Read
+	if info == nil || info.Checksum != b.source.resp.Read.Checksum || info.ChunkOffset != offset {
 		up.CloseAndReleaseBuffer()
 		return false
 	}
+
 	b.closeSource()
 	b.setSource(up)
 	return true
 }
 
 func (b *blockRead) reportCorruptSource() {
-	bad := protocol.BadBlock{Block: b.q.Block.Block, Nodes: []dfs.DataNodeID{b.source.node}}
-	if err := b.cfg.Cluster.ReportBadBlocks(b.ctx, &protocol.Caller{User: b.cfg.Superuser}, []protocol.BadBlock{bad}); err != nil {
-		b.cfg.Log.Warn("cannot report a corrupt replica", "block", bad.Block.String(), "datanode", b.source.node.TransferAddr(), "err", err)
+	bad := protocol.BadBlock{Block: b.req.Block.Block, Nodes: []dfs.DataNodeID{b.source.node}}
+	caller := &protocol.Caller{User: b.cfg.Superuser}
+	if err := b.cfg.Cluster.ReportBadBlocks(b.ctx, caller, []protocol.BadBlock{bad}); err != nil {
+		b.cfg.Log.Warn("cannot report a corrupt replica",
+			"block", bad.Block.String(), "datanode", b.source.node.TransferAddr(), "err", err)
 	}
 }

@@ -15,20 +15,23 @@ import (
 	"redoubt/internal/wire/netlimit"
 )
 
-// relayWrite connects a writer to the first DataNode of its pipeline. Failures reach the client as on
-// a direct connection, and it recovers the pipeline itself.
-func (r *relay) relayWrite(q *datatransfer.WriteRequest) {
-	if q.Client == "" || q.Stage == datatransfer.StageTransferRBW || q.Stage == datatransfer.StageTransferFinalized {
+// relayWrite connects a writer to the first DataNode of its pipeline. Failures reach the client as
+// on a direct connection, and the client recovers the pipeline itself.
+func (r *relay) relayWrite(req *datatransfer.WriteRequest) {
+	isCopy := req.Stage == datatransfer.StageTransferRBW || req.Stage == datatransfer.StageTransferFinalized
+	if req.Client == "" || isCopy {
 		r.refuse("a copy between DataNodes")
 		return
 	}
-	q.Source = nil
-	publicAddrs, err := r.resolveTargets(q.Targets)
+
+	req.Source = nil
+	publicAddrs, err := r.resolveTargets(req.Targets)
 	if err != nil {
 		r.sendError(err)
 		return
 	}
-	up, err := r.dialFirstMember(q)
+
+	up, err := r.dialFirstMember(req)
 	if err != nil {
 		r.sendError(err)
 		return
@@ -38,18 +41,21 @@ func (r *relay) relayWrite(q *datatransfer.WriteRequest) {
 	r.slot.DeferEviction(netlimit.Forever)
 
 	var packets sync.WaitGroup
-	packets.Go(func() { r.copyPackets(up, q) })
+	packets.Go(func() { r.copyPackets(up, req) })
 	r.copyAcks(up, publicAddrs)
-	_ = up.Close()                                                  // the DataNode has nothing more to say
-	_ = closeWrite(r.client.Net)                                    // if this fails, the client has left
-	_ = r.client.Net.SetReadDeadline(time.Now().Add(lingerTimeout)) // likewise
+
+	// The DataNode has nothing more to say. If a call on the client's connection fails, the client
+	// has left.
+	_ = up.Close()
+	_ = closeWrite(r.client.Net)
+	_ = r.client.Net.SetReadDeadline(time.Now().Add(lingerTimeout))
 	packets.Wait()
 }
 
-// copyPackets sends q and all that the client sends after it. It does not wait for the response,
+// copyPackets sends req and all that the client sends after it. It does not wait for the response,
 // because neither does the writer of a small block.
-func (r *relay) copyPackets(up *datatransfer.Conn, q *datatransfer.WriteRequest) {
-	err := up.SendRequest(q)
+func (r *relay) copyPackets(up *datatransfer.Conn, req *datatransfer.WriteRequest) {
+	err := up.SendRequest(req)
 	if err == nil && r.client.Buffered() > 0 {
 		_, err = up.Write(r.client.TakeBuffered())
 	}
@@ -57,12 +63,15 @@ func (r *relay) copyPackets(up *datatransfer.Conn, q *datatransfer.WriteRequest)
 		r.client.ReleaseBuffer()
 		_, err = io.Copy(up.Net, r.client.Net)
 	}
+
 	_ = closeWrite(up.Net) // if this fails, the DataNode has left
 	if err != nil {
 		time.AfterFunc(lingerTimeout, func() { _ = up.Close() }) // in case the DataNode hangs
 		return
 	}
-	// The client may have left, or may wait for the last ack with a half-closed connection, as hdfs-native does.
+
+	// The client may have left, or may wait for the last ack with a half-closed connection, as
+	// hdfs-native does.
 	r.slot.DeferEviction(evictionDelay)
 }
 
@@ -75,11 +84,13 @@ func (r *relay) copyAcks(up *datatransfer.Conn, publicAddrs map[string]string) {
 	if err != nil {
 		return
 	}
+
 	resp.FirstBadLink = publicAddrs[resp.FirstBadLink] // "" stands for the first member
 	resp.KeepAlive = false                             // the client's next block may be for another DataNode
 	if !r.sendResponse(resp) {
 		return
 	}
+
 	buf := make([]byte, 4<<10)
 	for acks := up.TakeBuffered(); ; {
 		deadline := time.Now().Add(stallTimeout)
@@ -97,32 +108,42 @@ func (r *relay) copyAcks(up *datatransfer.Conn, publicAddrs map[string]string) {
 	}
 }
 
-// resolveTargets replaces the addresses and storage IDs of targets by the real ones. It returns the
-// transfer addresses that the client gave, by the real ones.
+// resolveTargets replaces the addresses and storage IDs of targets by the real ones. It returns a
+// map from each real transfer address to the address that the client gave.
 func (l *Listener) resolveTargets(targets []protocol.Target) (publicAddrs map[string]string, err error) {
 	publicAddrs = map[string]string{}
-	for i, t := range targets {
-		public := transferAddress(&t.Node).String()
-		if t.Node, err = l.lookupDataNode(t.Node.UUID); err != nil {
-			return nil, &refusalError{&datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: public, Message: err.Error()}}
+	for i, target := range targets {
+		public := transferAddress(&target.Node).String()
+		target.Node, err = l.lookupDataNode(target.Node.UUID)
+		if err != nil {
+			return nil, &refusalError{&datatransfer.Response{
+				Status:       datatransfer.StatusError,
+				FirstBadLink: public,
+				Message:      err.Error(),
+			}}
 		}
-		_, _, t.Storage = splitStorageID(t.Storage)
-		targets[i], publicAddrs[t.Node.TransferAddr()] = t, public
+		_, _, target.Storage = splitStorageID(target.Storage)
+		targets[i] = target
+		publicAddrs[target.Node.TransferAddr()] = public
 	}
 	return publicAddrs, nil
 }
 
-// dialFirstMember connects to the DataNode for which q is meant, and restores q's storage ID.
-func (r *relay) dialFirstMember(q *datatransfer.WriteRequest) (*datatransfer.Conn, error) {
+// dialFirstMember connects to the DataNode for which req is meant, and restores req's storage ID.
+func (r *relay) dialFirstMember(req *datatransfer.WriteRequest) (*datatransfer.Conn, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, stallTimeout)
 	defer cancel()
-	var uuid string
-	var err error
-	if uuid, _, q.StorageID = splitStorageID(q.StorageID); uuid == "" {
-		if uuid, err = r.inferFirstMember(ctx, q); err != nil {
+
+	uuid, _, storageID := splitStorageID(req.StorageID)
+	req.StorageID = storageID
+	if uuid == "" {
+		var err error
+		uuid, err = r.inferFirstMember(ctx, req)
+		if err != nil {
 			return nil, err
 		}
 	}
+
 	node, err := r.lookupDataNode(uuid)
 	if err != nil {
 		return nil, err
@@ -134,17 +155,18 @@ func (r *relay) dialFirstMember(q *datatransfer.WriteRequest) (*datatransfer.Con
 	return datatransfer.NewConn(nc), nil
 }
 
-// inferFirstMember returns the UUID of the first member for a client that sends no storage ID, such as
-// Hadoop 2 or colinmarc/hdfs. It is the block's location that is not among the targets. During pipeline
-// recovery, that is also true of the failed member, which must then be unreachable. A guess would make
-// the NameNode record a pipeline that lacks the data.
-func (r *relay) inferFirstMember(ctx context.Context, q *datatransfer.WriteRequest) (uuid string, err error) {
-	nodes := r.locateBlockExcept(q.Block.ID, q.Targets)
+// inferFirstMember returns the UUID of the first member for a client that sends no storage ID, such
+// as Hadoop 2 or colinmarc/hdfs. That member is the block's location that is not among the targets.
+// During pipeline recovery, the failed member is not among them either, and must then be
+// unreachable. A guess would make the NameNode record a pipeline that lacks the data.
+func (r *relay) inferFirstMember(ctx context.Context, req *datatransfer.WriteRequest) (uuid string, err error) {
+	nodes := r.locateBlockExcept(req.Block.ID, req.Targets)
 	if len(nodes) > 1 {
 		nodes = slices.DeleteFunc(nodes, func(n dfs.DataNodeID) bool { return !r.isReachable(ctx, n.UUID) })
 	}
 	if len(nodes) != 1 {
-		return "", fmt.Errorf("the write of %v has no storage ID, and could be meant for %d DataNodes", q.Block.Block, len(nodes))
+		return "", fmt.Errorf("the write of %v has no storage ID, and could be meant for %d DataNodes",
+			req.Block.Block, len(nodes))
 	}
 	return nodes[0].UUID, nil
 }
@@ -155,7 +177,8 @@ func (l *Listener) locateBlockExcept(id dfs.BlockID, targets []protocol.Target) 
 	})
 }
 
-// reachTimeout is how long isReachable waits. It leaves room for a few DataNodes in a client's timeout.
+// reachTimeout is how long isReachable waits. It is short enough to try several DataNodes before
+// the client times out.
 const reachTimeout = 10 * time.Second
 
 func (l *Listener) isReachable(ctx context.Context, uuid string) bool {
@@ -171,44 +194,48 @@ func (l *Listener) isReachable(ctx context.Context, uuid string) bool {
 
 // relayTransfer relays a writer's request to copy its block to a new member of the pipeline. Any member
 // with all acknowledged bytes can be the source, but only one may send at a time.
-func (r *relay) relayTransfer(q *datatransfer.TransferRequest) (keepAlive bool) {
-	if q.Client == "" {
+func (r *relay) relayTransfer(req *datatransfer.TransferRequest) (keepAlive bool) {
+	if req.Client == "" {
 		r.refuse("a copy between DataNodes")
 		return false
 	}
-	sources := r.listTransferSources(q)
-	if _, err := r.resolveTargets(q.Targets); err != nil {
+
+	sources := r.listTransferSources(req)
+	if _, err := r.resolveTargets(req.Targets); err != nil {
 		r.sendError(err)
 		return false
 	}
-	b := q.Block.Block
+
+	block := req.Block.Block
 	ctx, cancel := context.WithTimeout(r.ctx, reachTimeout)
 	defer cancel()
-	source, err := r.findVisibleReplica(ctx, sources, r.cfg.Superuser, q.Block.PoolID, b)
+	source, err := r.findVisibleReplica(ctx, sources, r.cfg.Superuser, req.Block.PoolID, block)
 	if err != nil {
 		// hdfs-native's length includes unacknowledged bytes. A DataNode that has lost any refuses.
-		b.Length = 0
-		source, err = r.findVisibleReplica(r.ctx, sources, r.cfg.Superuser, q.Block.PoolID, b)
+		block.Length = 0
+		source, err = r.findVisibleReplica(r.ctx, sources, r.cfg.Superuser, req.Block.PoolID, block)
 	}
 	if err != nil {
 		r.sendError(err)
 		return false
 	}
+
 	r.slot.DeferEviction(netlimit.Forever)
-	return r.relayCall(q, []dfs.DataNodeID{source.node}, hedgeDelay)
+	return r.relayCall(req, []dfs.DataNodeID{source.node}, hedgeDelay)
 }
 
-// listTransferSources returns the members of the writer's pipeline, in random order, so that a retry can
-// succeed. The block's locations serve only if q has no storage ID: they include the failed member.
-func (l *Listener) listTransferSources(q *datatransfer.TransferRequest) (nodes []dfs.DataNodeID) {
-	if len(q.Targets) > 0 {
-		_, sources, _ := splitStorageID(q.Targets[0].Storage)
+// listTransferSources returns the members of the writer's pipeline, in random order, so that a
+// retry can succeed. It falls back on the block's locations only if req has no storage ID, because
+// they include the failed member.
+func (l *Listener) listTransferSources(req *datatransfer.TransferRequest) (nodes []dfs.DataNodeID) {
+	if len(req.Targets) > 0 {
+		_, sources, _ := splitStorageID(req.Targets[0].Storage)
 		for _, uuid := range slices.Compact(slices.Sorted(slices.Values(sources))) {
 			nodes = append(nodes, dfs.DataNodeID{UUID: uuid})
 		}
 	}
 	if len(nodes) == 0 {
-		nodes = l.locateBlockExcept(q.Block.ID, q.Targets)
+		nodes = l.locateBlockExcept(req.Block.ID, req.Targets)
 	}
 	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	return nodes
