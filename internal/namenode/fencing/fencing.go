@@ -118,21 +118,32 @@ const (
 // generation stamps. A NameNode must call it on becoming active, before it issues any.
 func (f *Fence) BeginEpoch(ctx context.Context, epoch uint64) error {
 	f.Lock.Lock()
-	c, now, last := f.Tree.Counts(), f.Tree.CurrentEpoch().Number, f.Tree.LastAppliedTxID()
+	counts := f.Tree.Counts()
+	currentEpoch := f.Tree.CurrentEpoch().Number
+	lastTxID := f.Tree.LastAppliedTxID()
 	f.Lock.Unlock()
-	if f.IsRaftPeer && !f.IsOwnEpoch(now) {
-		f.inherited.Store(&lastEdit{epoch: now, txid: last})
+
+	if f.IsRaftPeer && !f.IsOwnEpoch(currentEpoch) {
+		f.inherited.Store(&lastEdit{epoch: currentEpoch, txid: lastTxID})
 	}
-	if epoch <= now {
-		epoch = journal.NextEpoch(now)
+	if epoch <= currentEpoch {
+		epoch = journal.NextEpoch(currentEpoch)
 	}
-	_, _, block, stamp := f.Blocks.ForeignReplicaStats()
+
+	// Continue above every ID that a DataNode has reported or that may have been issued.
+	_, _, foreignBlock, foreignStamp := f.Blocks.ForeignReplicaStats()
 	floors := f.Journal.Floors()
-	o := &op.BeginEpoch{Head: op.Head{Time: f.Journal.NowMillis()}, Number: epoch,
-		Block:    max(advanceIDCounterPast(c.NextBlock, block), dfs.BlockID(floors.BlockID)) + gapBlocks + dfs.BlockID(rand.Uint32N(gapBlocks)),
-		GenStamp: max(advanceIDCounterPast(c.NextStamp, stamp), dfs.GenStamp(floors.GenStamp)) + gapStamps + dfs.GenStamp(rand.Uint32N(gapStamps))}
+	nextBlock := max(advanceIDCounterPast(counts.NextBlock, foreignBlock), dfs.BlockID(floors.BlockID))
+	nextStamp := max(advanceIDCounterPast(counts.NextStamp, foreignStamp), dfs.GenStamp(floors.GenStamp))
+	edit := &op.BeginEpoch{
+		Head:     op.Head{Time: f.Journal.NowMillis()},
+		Number:   epoch,
+		Block:    nextBlock + gapBlocks + dfs.BlockID(rand.Uint32N(gapBlocks)),
+		GenStamp: nextStamp + gapStamps + dfs.GenStamp(rand.Uint32N(gapStamps)),
+	}
+
 	f.ownEpochs.Store(epoch, nil)
-	if _, err := f.Journal.Propose(ctx, o); err != nil {
+	if _, err := f.Journal.Propose(ctx, edit); err != nil {
 		return err
 	}
 	return f.reserveIDs(ctx)
@@ -151,16 +162,19 @@ func (f *Fence) IsOwnEpoch(epoch uint64) bool {
 //	it saw a transaction not logged here the log has lost its tail: startup safe mode stays on
 func (f *Fence) CheckRegistration(req *control.RegisterRequest) error {
 	f.Lock.Lock()
-	mine := f.Tree.CurrentEpoch().Number
+	ownEpoch := f.Tree.CurrentEpoch().Number
 	f.Lock.Unlock()
-	if req.ServedEpoch > mine {
-		f.markSupersededByNewerNameNode(req, mine)
+
+	if req.ServedEpoch > ownEpoch {
+		f.markSupersededByNewerNameNode(req, ownEpoch)
 		if req.TxIDEpoch != req.ServedEpoch { // a forced takeover must accept both epochs
 			f.detectLostTransaction(req.Node.UUID, req.Node.AddrAndUUID(), req.TxIDEpoch, req.TxID)
 		}
-		return dfs.Errorf(dfs.Fenced, "DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one has %s",
-			req.Node.UUID, protocol.FormatEpoch(req.ServedEpoch), protocol.FormatEpoch(mine))
+		return dfs.Errorf(dfs.Fenced,
+			"DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one has %s",
+			req.Node.UUID, protocol.FormatEpoch(req.ServedEpoch), protocol.FormatEpoch(ownEpoch))
 	}
+
 	f.detectLostTransaction(req.Node.UUID, req.Node.AddrAndUUID(), req.TxIDEpoch, req.TxID)
 	return nil
 }
@@ -171,6 +185,7 @@ func (f *Fence) DeferRegistrationCheck(req *control.RegisterRequest) {
 	if !f.Safe.IsExtended() {
 		return
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.deferred == nil {
@@ -182,13 +197,15 @@ func (f *Fence) DeferRegistrationCheck(req *control.RegisterRequest) {
 // BeginFirstEpoch is BeginEpoch for a NameNode that becomes active. It also checks the deferred
 // registrations, or a leader that has just started would accept writes until the next heartbeat.
 func (f *Fence) BeginFirstEpoch(ctx context.Context, epoch uint64) error {
-	// These precede the commit of the epoch, so none of them can have seen a successor.
+	// These registrations precede the commit of the epoch, so none can have seen a successor.
 	f.mu.Lock()
 	deferred := maps.Clone(f.deferred)
 	f.mu.Unlock()
+
 	if err := f.BeginEpoch(ctx, epoch); err != nil || !f.Safe.IsExtended() {
 		return err
 	}
+
 	for _, uuid := range slices.Sorted(maps.Keys(deferred)) {
 		f.detectLostTransaction(uuid, uuid, deferred[uuid].epoch, deferred[uuid].txid)
 	}
@@ -224,8 +241,10 @@ func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownE
 		f.newerEpoch, f.reportedBy = req.ServedEpoch, req.Node.AddrAndUUID()
 	}
 	f.mu.Unlock()
+
 	if f.KeepSafeModeIfDiverged() {
-		f.Log.Error("another NameNode of this cluster has taken over, or this is an older copy of its name directory: "+
+		f.Log.Error("another NameNode of this cluster has taken over, "+
+			"or this is an older copy of its name directory: "+
 			"this NameNode is fenced and accepts no more writes",
 			"epoch", protocol.FormatEpoch(ownEpoch), "newer", protocol.FormatEpoch(req.ServedEpoch),
 			"datanode", req.Node.AddrAndUUID())
@@ -238,23 +257,28 @@ func (f *Fence) detectLostTransaction(uuid, name string, epoch uint64, txid dfs.
 	if txid == 0 || slices.Contains(f.loadAcceptedDivergence().epochs, epoch) {
 		return
 	}
+
 	f.Lock.Lock()
-	end, known := f.Tree.LastTxIDOfEpoch(epoch)
+	lastTxID, known := f.Tree.LastTxIDOfEpoch(epoch)
 	f.Lock.Unlock()
-	if last := f.inherited.Load(); last != nil && last.epoch == epoch && end != 0 {
-		end = last.txid
+	if last := f.inherited.Load(); last != nil && last.epoch == epoch && lastTxID != 0 {
+		lastTxID = last.txid
 	}
-	if known && (end == 0 || txid <= end) {
+	if known && (lastTxID == 0 || txid <= lastTxID) {
 		return
 	}
-	reason := fmt.Sprintf("DataNode %s has recorded that transaction %d of start epoch %s is durable", name, txid, protocol.FormatEpoch(epoch))
+
+	reason := fmt.Sprintf("DataNode %s has recorded that transaction %d of start epoch %s is durable",
+		name, txid, protocol.FormatEpoch(epoch))
 	if known {
-		reason += fmt.Sprintf("; this edit log has that epoch only up to transaction %d", end)
+		reason += fmt.Sprintf("; this edit log has that epoch only up to transaction %d", lastTxID)
 	} else {
 		reason += "; this edit log does not have that epoch"
 	}
+
 	f.mu.Lock()
-	if f.lostTxByNode[uuid] != "" && slices.Contains(f.forkEpochs, epoch) || slices.Contains(f.forcedEpochs, epoch) {
+	isRecorded := f.lostTxByNode[uuid] != "" && slices.Contains(f.forkEpochs, epoch)
+	if isRecorded || slices.Contains(f.forcedEpochs, epoch) {
 		f.mu.Unlock()
 		return
 	}
@@ -265,6 +289,7 @@ func (f *Fence) detectLostTransaction(uuid, name string, epoch uint64, txid dfs.
 	f.lostEdits.Store(true)
 	f.forkEpochs = append(f.forkEpochs, epoch)
 	f.mu.Unlock()
+
 	if f.KeepSafeModeIfDiverged() {
 		f.Log.Warn("the end of the edit log is lost, or this is an older copy of the name directory: " + reason)
 	}
@@ -275,43 +300,45 @@ func (f *Fence) detectLostTransaction(uuid, name string, epoch uint64, txid dfs.
 // safe mode and its extension have ended, the only evidence that counts is a takeover by a newer
 // NameNode, and in a Raft group a lost transaction.
 func (f *Fence) KeepSafeModeIfDiverged() bool {
-	replicas := f.countUnacceptedForeignReplicas()
+	foreignReplicas := f.countUnacceptedForeignReplicas()
 	f.mu.Lock()
-	newer := f.newerEpoch
-	who := f.reportedBy
-	lost := len(f.lostTxByNode)
-	var reason string
-	for _, why := range f.lostTxByNode {
-		reason = max(reason, why)
+	newerEpoch := f.newerEpoch
+	reportedBy := f.reportedBy
+	numLost := len(f.lostTxByNode)
+	var lostTx string
+	for _, description := range f.lostTxByNode {
+		lostTx = max(lostTx, description) // choose the same one every time
 	}
 	f.mu.Unlock()
-	why := ""
+
+	reason := ""
 	isServing := !f.Safe.IsStartupSafeMode()
 	switch {
-	case newer != 0:
-		why = fmt.Sprintf(
-			"DataNode %s has served a NameNode of this cluster with the newer start epoch %s. Either that NameNode has taken over, or this one runs on an older copy of the directory.",
-			who,
-			protocol.FormatEpoch(newer),
-		)
-	case lost > 0 && f.IsRaftPeer:
-		why = fmt.Sprintf("The Raft group has lost committed edits, as when a NameNode runs on an older copy of its name directory: %s.", reason)
+	case newerEpoch != 0:
+		reason = fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s. "+
+			"Either that NameNode has taken over, or this one runs on an older copy of the directory.",
+			reportedBy, protocol.FormatEpoch(newerEpoch))
+	case numLost > 0 && f.IsRaftPeer:
+		reason = fmt.Sprintf("The Raft group has lost committed edits, "+
+			"as when a NameNode runs on an older copy of its name directory: %s.", lostTx)
 	case isServing && !f.Safe.IsExtended(),
-		isServing && lost == 0 && (replicas == 0 || !f.hasForeignReplicas.Load()):
+		isServing && numLost == 0 && (foreignReplicas == 0 || !f.hasForeignReplicas.Load()):
 		return false
-	case lost > 0:
-		why = fmt.Sprintf("The end of the edit log is lost, or this is an older copy of the name directory: %s.", reason)
-	case replicas > 0:
-		why = fmt.Sprintf(
-			"DataNodes hold %d replicas with ids or generation stamps that this edit log has never assigned. Either the end of the edit log is lost, or this is an older copy of the name directory. The replicas are kept.",
-			replicas,
-		)
+	case numLost > 0:
+		reason = fmt.Sprintf("The end of the edit log is lost, "+
+			"or this is an older copy of the name directory: %s.", lostTx)
+	case foreignReplicas > 0:
+		reason = fmt.Sprintf("DataNodes hold %d replicas with ids or generation stamps "+
+			"that this edit log has never assigned. "+
+			"Either the end of the edit log is lost, or this is an older copy of the name directory. "+
+			"The replicas are kept.", foreignReplicas)
 	}
-	fresh := f.Safe.RequireForceExit(why)
-	if fresh && why != "" && (isServing || newer != 0 || lost > 0 && f.IsRaftPeer) {
+
+	isNewReason := f.Safe.RequireForceExit(reason) && reason != ""
+	if isNewReason && (isServing || newerEpoch != 0 || numLost > 0 && f.IsRaftPeer) {
 		f.Blocks.SetRepairsPaused(true)
 	}
-	return fresh && why != ""
+	return isNewReason
 }
 
 // CheckForeignReplicas turns safe mode on again if foreign replicas are reported during its
@@ -320,11 +347,13 @@ func (f *Fence) CheckForeignReplicas(ctx context.Context) {
 	if !f.Safe.IsExtended() {
 		return
 	}
+
 	for more := true; more; {
 		f.Lock.Lock()
 		more = f.Blocks.RecheckDeferredReports()
 		f.Lock.Unlock()
 	}
+
 	if f.countUnacceptedForeignReplicas() > 0 && (!f.IsRaftPeer || f.ConfirmLeader(ctx) == nil) {
 		f.hasForeignReplicas.Store(true)
 		f.KeepSafeModeIfDiverged()
@@ -336,7 +365,8 @@ func (f *Fence) CheckForeignReplicas(ctx context.Context) {
 // mode, so that they do not keep later starts in safe mode.
 func (f *Fence) countUnacceptedForeignReplicas() int64 {
 	replicas, _, block, stamp := f.Blocks.ForeignReplicaStats()
-	if a := f.loadAcceptedDivergence(); replicas > 0 && block <= a.block && stamp <= a.stamp {
+	accepted := f.loadAcceptedDivergence()
+	if replicas > 0 && block <= accepted.block && stamp <= accepted.stamp {
 		return 0
 	}
 	return replicas
@@ -346,20 +376,24 @@ func (f *Fence) countUnacceptedForeignReplicas() int64 {
 // replicas that this NameNode never issued, so that it does not issue them again.
 func (f *Fence) SkipForeignReplicaIDs(ctx context.Context) {
 	replicas, bytes, block, stamp := f.Blocks.ForeignReplicaStats()
+
 	f.mu.Lock()
-	warn := replicas > 2*f.warnedReplicas
-	if warn {
+	shouldWarn := replicas > 2*f.warnedReplicas
+	if shouldWarn {
 		f.warnedReplicas = replicas
 	}
-	newer := f.newerEpoch != 0
+	isSuperseded := f.newerEpoch != 0
 	f.mu.Unlock()
-	if warn {
-		f.Log.Warn("DataNodes hold foreign replicas, from another history of this cluster; they are kept, and never read or deleted",
+	if shouldWarn {
+		f.Log.Warn("DataNodes hold foreign replicas, from another history of this cluster; "+
+			"they are kept, and never read or deleted",
 			"replicas", replicas, "bytes", bytes, "max_block_id", block, "max_gen_stamp", stamp)
 	}
-	if newer {
+
+	if isSuperseded {
 		return
 	}
+
 	// If safe mode is already off, accept the diverged history without waiting for an
 	// administrator.
 	if !f.Safe.IsExtended() && !f.Safe.IsOn() {
@@ -367,16 +401,21 @@ func (f *Fence) SkipForeignReplicaIDs(ctx context.Context) {
 			f.Log.Warn("cannot record the cluster's other histories", "err", err)
 		}
 	}
+
 	if replicas == 0 {
 		return
 	}
 	f.Lock.Lock()
-	c, number := f.Tree.Counts(), f.Tree.CurrentEpoch().Number
+	counts := f.Tree.Counts()
+	epoch := f.Tree.CurrentEpoch().Number
 	f.Lock.Unlock()
-	if advanceIDCounterPast(c.NextBlock, block) == c.NextBlock && advanceIDCounterPast(c.NextStamp, stamp) == c.NextStamp {
+	isPastBlock := advanceIDCounterPast(counts.NextBlock, block) == counts.NextBlock
+	isPastStamp := advanceIDCounterPast(counts.NextStamp, stamp) == counts.NextStamp
+	if isPastBlock && isPastStamp {
 		return
 	}
-	if err := f.BeginEpoch(ctx, number+1); err != nil {
+
+	if err := f.BeginEpoch(ctx, epoch+1); err != nil {
 		f.Log.Warn("cannot advance ids past those of another history", "err", err)
 	}
 }
@@ -385,19 +424,22 @@ func (f *Fence) SkipForeignReplicaIDs(ctx context.Context) {
 // edits that this one lacks. It runs when an administrator forces the exit from safe mode.
 func (f *Fence) ForceTakeover(ctx context.Context) error {
 	f.mu.Lock()
-	newer := f.newerEpoch
+	newerEpoch := f.newerEpoch
 	f.mu.Unlock()
-	if newer != 0 {
-		if err := f.BeginEpoch(ctx, journal.NextEpoch(newer)); err != nil {
+	if newerEpoch != 0 {
+		if err := f.BeginEpoch(ctx, journal.NextEpoch(newerEpoch)); err != nil {
 			return err
 		}
 	}
-	if err := f.acceptDivergedHistories(ctx, newer); err != nil {
+
+	if err := f.acceptDivergedHistories(ctx, newerEpoch); err != nil {
 		return err
 	}
-	if _, err := f.Journal.Propose(ctx, &op.Cluster{Head: op.Head{Time: f.Journal.NowMillis()}, Key: forcedKey, Value: "true"}); err != nil {
+	edit := &op.Cluster{Head: op.Head{Time: f.Journal.NowMillis()}, Key: forcedKey, Value: "true"}
+	if _, err := f.Journal.Propose(ctx, edit); err != nil {
 		return err
 	}
+
 	f.mu.Lock()
 	f.newerEpoch = 0
 	f.reportedBy = ""
@@ -410,27 +452,35 @@ func (f *Fence) ForceTakeover(ctx context.Context) error {
 
 // acceptDivergedHistories writes an edit that acknowledges the known lost transactions and
 // never-issued replicas, so that they do not keep a restarted NameNode in safe mode. A nonzero
-// newer is another NameNode's epoch to acknowledge as well.
-func (f *Fence) acceptDivergedHistories(ctx context.Context, newer uint64) error {
+// newerEpoch is another NameNode's epoch to acknowledge as well.
+func (f *Fence) acceptDivergedHistories(ctx context.Context, newerEpoch uint64) error {
 	f.mu.Lock()
 	forks := slices.Clone(f.forkEpochs)
 	f.mu.Unlock()
-	if newer != 0 {
-		forks = append(forks, newer)
+	if newerEpoch != 0 {
+		forks = append(forks, newerEpoch)
 	}
+
 	old := f.loadAcceptedDivergence()
-	a := old
+	accepted := old
 	_, _, block, stamp := f.Blocks.ForeignReplicaStats()
-	a.block, a.stamp = max(a.block, block), max(a.stamp, stamp)
-	for _, e := range forks {
-		if !slices.Contains(a.epochs, e) {
-			a.epochs = append(a.epochs, e)
+	accepted.block = max(accepted.block, block)
+	accepted.stamp = max(accepted.stamp, stamp)
+	for _, epoch := range forks {
+		if !slices.Contains(accepted.epochs, epoch) {
+			accepted.epochs = append(accepted.epochs, epoch)
 		}
 	}
-	if a.String() == old.String() {
+
+	if accepted.String() == old.String() {
 		return nil
 	}
-	_, err := f.Journal.Propose(ctx, &op.Cluster{Head: op.Head{Time: f.Journal.NowMillis()}, Key: acceptedKey, Value: a.String()})
+
+	_, err := f.Journal.Propose(ctx, &op.Cluster{
+		Head:  op.Head{Time: f.Journal.NowMillis()},
+		Key:   acceptedKey,
+		Value: accepted.String(),
+	})
 	return err
 }
 
@@ -458,6 +508,7 @@ func (f *Fence) IsDivergenceAbandoned() bool {
 	if replicas == 0 || hasNewEvidence || f.Safe.NeedsForceExit() {
 		return false
 	}
+
 	f.Lock.Lock()
 	defer f.Lock.Unlock()
 	_, forced := f.Tree.ClusterSetting(forcedKey)
@@ -484,22 +535,22 @@ func (f *Fence) loadAcceptedDivergence() acceptedDivergence {
 	return f.loadAcceptedDivergenceLocked()
 }
 
-func (f *Fence) loadAcceptedDivergenceLocked() (a acceptedDivergence) {
+func (f *Fence) loadAcceptedDivergenceLocked() (accepted acceptedDivergence) {
 	text, _ := f.Tree.ClusterSetting(acceptedKey)
 	for i, word := range strings.Fields(text) {
-		v, err := strconv.ParseUint(word, 10, 64)
+		number, err := strconv.ParseUint(word, 10, 64)
 		switch {
 		case err != nil:
 			return acceptedDivergence{}
 		case i == 0:
-			a.block = dfs.BlockID(v)
+			accepted.block = dfs.BlockID(number)
 		case i == 1:
-			a.stamp = dfs.GenStamp(v)
+			accepted.stamp = dfs.GenStamp(number)
 		default:
-			a.epochs = append(a.epochs, v)
+			accepted.epochs = append(accepted.epochs, number)
 		}
 	}
-	return a
+	return accepted
 }
 
 // CheckNotSuperseded returns a dfs.Fenced error if another NameNode has taken over the DataNodes.
@@ -509,37 +560,31 @@ func (f *Fence) CheckNotSuperseded() error {
 	if f.newerEpoch == 0 {
 		return nil
 	}
-	return dfs.Errorf(
-		dfs.Fenced,
-		"DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one is fenced and accepts no more writes",
-		f.reportedBy,
-		protocol.FormatEpoch(f.newerEpoch),
-	)
+	return dfs.Errorf(dfs.Fenced,
+		"DataNode %s has served a NameNode of this cluster with the newer start epoch %s; "+
+			"this one is fenced and accepts no more writes",
+		f.reportedBy, protocol.FormatEpoch(f.newerEpoch))
 }
 
 // DivergenceWarnings returns warnings about replicas, epochs and transactions that DataNodes have
 // seen but this NameNode's edit log lacks.
-func (f *Fence) DivergenceWarnings() (list []string) {
+func (f *Fence) DivergenceWarnings() (warnings []string) {
 	if replicas, bytes, _, _ := f.Blocks.ForeignReplicaStats(); replicas > 0 {
-		list = append(
-			list,
-			fmt.Sprintf(
-				"%d replicas (%d bytes) have ids or generation stamps that this edit log has never assigned; they are kept, and never read or deleted",
-				replicas,
-				bytes,
-			),
-		)
+		warnings = append(warnings, fmt.Sprintf(
+			"%d replicas (%d bytes) have ids or generation stamps that this edit log has never assigned; "+
+				"they are kept, and never read or deleted",
+			replicas, bytes))
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.newerEpoch != 0 {
-		list = append(
-			list,
-			fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s", f.reportedBy, protocol.FormatEpoch(f.newerEpoch)),
-		)
+		warnings = append(warnings, fmt.Sprintf(
+			"DataNode %s has served a NameNode of this cluster with the newer start epoch %s",
+			f.reportedBy, protocol.FormatEpoch(f.newerEpoch)))
 	}
 	for _, reason := range f.lostTxByNode {
-		list = append(list, reason)
+		warnings = append(warnings, reason)
 	}
-	return list
+	return warnings
 }

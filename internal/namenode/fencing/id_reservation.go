@@ -20,14 +20,18 @@ import (
 // one file's bytes for another.
 func (f *Fence) reserveIDs(ctx context.Context) error {
 	f.Lock.Lock()
-	c := f.Tree.Counts()
+	counts := f.Tree.Counts()
 	f.Lock.Unlock()
-	block, stamp := uint64(c.NextBlock)+reserveAhead, uint64(c.NextStamp)+reserveAhead
-	if err := f.Journal.SetFloors(context.WithoutCancel(ctx), journal.Floors{BlockID: block, GenStamp: stamp}); err != nil {
+
+	floors := journal.Floors{
+		BlockID:  uint64(counts.NextBlock) + reserveAhead,
+		GenStamp: uint64(counts.NextStamp) + reserveAhead,
+	}
+	if err := f.Journal.SetFloors(context.WithoutCancel(ctx), floors); err != nil {
 		return err
 	}
-	f.reserved.block.Store(block)
-	f.reserved.stamp.Store(stamp)
+	f.reserved.block.Store(floors.BlockID)
+	f.reserved.stamp.Store(floors.GenStamp)
 	return nil
 }
 
@@ -44,9 +48,10 @@ func (f *Fence) reserveIDsIfNearLimit(ctx context.Context, block dfs.BlockID, ge
 // reserved range is used, so that no mutation has to wait for it.
 func (f *Fence) RenewIDReservation(ctx context.Context) {
 	f.Lock.Lock()
-	c := f.Tree.Counts()
+	counts := f.Tree.Counts()
 	f.Lock.Unlock()
-	if !f.reserved.isNearLimit(c.NextBlock, c.NextStamp, reserveAhead/2) {
+
+	if !f.reserved.isNearLimit(counts.NextBlock, counts.NextStamp, reserveAhead/2) {
 		return
 	}
 	if err := f.reserveIDs(ctx); err != nil {
@@ -66,21 +71,21 @@ func advanceIDCounterPast[T ~uint64](next, seen T) T {
 // EnsureIDsReserved durably reserves the block ID and generation stamp in an edit's result, so that
 // a restart cannot reissue them. Call it before sending the result to a client.
 func (f *Fence) EnsureIDsReserved(ctx context.Context, result any) error {
-	switch a := result.(type) {
+	switch issued := result.(type) {
 	case *op.AddBlockResult:
-		return f.reserveIDsIfNearLimit(ctx, a.Block.ID, a.Block.GenStamp)
+		return f.reserveIDsIfNearLimit(ctx, issued.Block.ID, issued.Block.GenStamp)
 	case op.BlockRange:
 		return f.reserveIDsIfNearLimit(ctx,
-			a.First.ID+dfs.BlockID(a.Count), a.First.GenStamp+dfs.GenStamp(a.Count))
+			issued.First.ID+dfs.BlockID(issued.Count), issued.First.GenStamp+dfs.GenStamp(issued.Count))
 	case dfs.GenStamp:
-		return f.reserveIDsIfNearLimit(ctx, 0, a)
+		return f.reserveIDsIfNearLimit(ctx, 0, issued)
 	case *op.TruncateResult:
-		if a.Source.ID != 0 {
-			return f.reserveIDsIfNearLimit(ctx, a.Last.ID, a.GenStamp)
+		if issued.Source.ID != 0 {
+			return f.reserveIDsIfNearLimit(ctx, issued.Last.ID, issued.GenStamp)
 		}
-		return f.reserveIDsIfNearLimit(ctx, 0, a.GenStamp)
+		return f.reserveIDsIfNearLimit(ctx, 0, issued.GenStamp)
 	case *protocol.GroupChange:
-		return f.reserveIDsIfNearLimit(ctx, a.Parity.ID, a.Parity.GenStamp)
+		return f.reserveIDsIfNearLimit(ctx, issued.Parity.ID, issued.Parity.GenStamp)
 	}
 	return nil
 }
