@@ -32,10 +32,10 @@ func (c *chunk) appendRecord(rec []byte) {
 func (c *chunk) recordsFrom(tx dfs.TxID) func(yield func(dfs.TxID, []byte) bool) {
 	return func(yield func(dfs.TxID, []byte) bool) {
 		data := c.data
-		for at := c.first; at <= c.lastTxID(); at++ {
-			n, w := binary.Uvarint(data) // no error check: decodeChunk has validated the lengths
-			end := w + int(n)
-			if at >= tx && !yield(at, data[w:end:end]) {
+		for current := c.first; current <= c.lastTxID(); current++ {
+			length, prefixLen := binary.Uvarint(data) // no error check: decodeChunk has validated the lengths
+			end := prefixLen + int(length)
+			if current >= tx && !yield(current, data[prefixLen:end:end]) {
 				return
 			}
 			data = data[end:]
@@ -59,13 +59,15 @@ func chunkFileName(first, last dfs.TxID) string {
 // txRange is the inclusive range of transactions in a chunk file, as given by its name.
 type txRange struct{ first, last dfs.TxID }
 
-func parseChunkFileName(name string) (s txRange, ok bool) {
-	rest, found := strings.CutPrefix(name, filePrefix)
-	a, b, _ := strings.Cut(rest, "-")
-	first, err1 := strconv.ParseUint(a, 10, 64)
-	last, err2 := strconv.ParseUint(b, 10, 64)
-	s = txRange{dfs.TxID(first), dfs.TxID(last)}
-	return s, found && err1 == nil && err2 == nil && first > 0 && last >= first && chunkFileName(s.first, s.last) == name
+func parseChunkFileName(name string) (span txRange, ok bool) {
+	rest, hasPrefix := strings.CutPrefix(name, filePrefix)
+	firstText, lastText, _ := strings.Cut(rest, "-")
+	first, firstErr := strconv.ParseUint(firstText, 10, 64)
+	last, lastErr := strconv.ParseUint(lastText, 10, 64)
+
+	span = txRange{dfs.TxID(first), dfs.TxID(last)}
+	isParsed := hasPrefix && firstErr == nil && lastErr == nil
+	return span, isParsed && first > 0 && last >= first && chunkFileName(span.first, span.last) == name
 }
 
 func (c *chunk) encode(clusterID string) []byte {
@@ -87,40 +89,46 @@ func decodeChunk(b []byte) (c *chunk, cluster string, err error) {
 	if len(b) < len(magic)+crc32.Size || string(b[:len(magic)]) != magic {
 		return nil, "", corruptChunkErrorf("not an inotify event file (wrong magic)")
 	}
-	body, sum := b[:len(b)-crc32.Size], binary.LittleEndian.Uint32(b[len(b)-crc32.Size:])
+	body := b[:len(b)-crc32.Size]
+	sum := binary.LittleEndian.Uint32(b[len(b)-crc32.Size:])
 	if got := crc32.Checksum(body, protocol.Castagnoli); got != sum {
 		return nil, "", corruptChunkErrorf("the file's checksum is %08x, computed %08x", sum, got)
 	}
+
 	body = body[len(magic):]
 	var head [3]uint64
 	for i := range head {
-		v, w := binary.Uvarint(body)
-		if w <= 0 {
+		field, width := binary.Uvarint(body)
+		if width <= 0 {
 			return nil, "", corruptChunkErrorf("the file's header is truncated")
 		}
-		head[i], body = v, body[w:]
+		head[i], body = field, body[width:]
 	}
+
+	first, count, clusterLen := head[0], head[1], head[2]
 	// Each transaction takes at least one byte of the body.
-	if head[0] == 0 || head[2] > uint64(len(body)) || head[1] > uint64(len(body))-head[2] {
-		return nil, "", corruptChunkErrorf("the file's header has %d transactions starting at %d", head[1], head[0])
+	if first == 0 || clusterLen > uint64(len(body)) || count > uint64(len(body))-clusterLen {
+		return nil, "", corruptChunkErrorf("the file's header has %d transactions starting at %d", count, first)
 	}
-	c = &chunk{first: dfs.TxID(head[0]), count: int(head[1]), data: body[head[2]:]}
+
+	// Validate the lengths of the records here, so that recordsFrom need not.
+	c = &chunk{first: dfs.TxID(first), count: int(count), data: body[clusterLen:]}
 	rest := c.data
 	for range c.count {
-		n, w := binary.Uvarint(rest)
-		if w <= 0 || n > uint64(len(rest)-w) {
+		length, prefixLen := binary.Uvarint(rest)
+		if prefixLen <= 0 || length > uint64(len(rest)-prefixLen) {
 			return nil, "", corruptChunkErrorf("a record extends past the end of the file")
 		}
-		rest = rest[w+int(n):]
+		rest = rest[prefixLen+int(length):]
 	}
 	if len(rest) > 0 {
 		return nil, "", corruptChunkErrorf("%d trailing bytes", len(rest))
 	}
-	return c, string(body[:head[2]]), nil
+	return c, string(body[:clusterLen]), nil
 }
 
 // readChunkFile reads a chunk file and checks that it matches its name and the cluster.
-func readChunkFile(fs vfs.FS, name string, s txRange, clusterID string) (*chunk, error) {
+func readChunkFile(fs vfs.FS, name string, span txRange, clusterID string) (*chunk, error) {
 	b, err := vfs.ReadFile(fs, name, maxFileSize)
 	if err != nil {
 		return nil, fmt.Errorf("changes: %w", err)
@@ -129,8 +137,10 @@ func readChunkFile(fs vfs.FS, name string, s txRange, clusterID string) (*chunk,
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if fileCluster != clusterID || c.first != s.first || c.lastTxID() != s.last {
-		return nil, corruptChunkErrorf("%s holds transactions %d to %d of cluster %s", name, c.first, c.lastTxID(), fileCluster)
+
+	if fileCluster != clusterID || c.first != span.first || c.lastTxID() != span.last {
+		return nil, corruptChunkErrorf("%s holds transactions %d to %d of cluster %s",
+			name, c.first, c.lastTxID(), fileCluster)
 	}
 	return c, nil
 }

@@ -96,7 +96,8 @@ func (l *Log) IsEnabled() bool {
 // Enable turns on event recording across restarts, by creating the event directory.
 func (l *Log) Enable() {
 	if err := l.opt.FS.MkdirAll(l.opt.Dir); err != nil {
-		l.opt.Log.Warn("cannot create the inotify event directory; inotify clients will miss events after a restart", "err", err)
+		l.opt.Log.Warn("cannot create the inotify event directory; "+
+			"inotify clients will miss events after a restart", "err", err)
 	}
 }
 
@@ -118,7 +119,7 @@ func (l *Log) ResetToImageTxID(imageTxID dfs.TxID) {
 	defer l.mu.Unlock()
 	l.discardBufferedRecordsLocked(imageTxID)
 	if l.cluster != "" {
-		l.deleteNonContiguousEventFiles(imageTxID)
+		l.deleteNonContiguousFilesLocked(imageTxID)
 	}
 }
 
@@ -129,10 +130,10 @@ func (l *Log) DiscardEventsThroughTxID(tx dfs.TxID) {
 	defer l.mu.Unlock()
 	l.discardBufferedRecordsLocked(tx)
 	l.files = nil // the dropped event files are deleted from disk later
-	l.wakeReaders()
+	l.wakeReadersLocked()
 }
 
-func (l *Log) wakeReaders() {
+func (l *Log) wakeReadersLocked() {
 	if l.added != nil {
 		close(l.added)
 		l.added = nil
@@ -144,21 +145,24 @@ func (l *Log) wakeReaders() {
 func (l *Log) Add(tx dfs.TxID, rec []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if tx <= l.last || tx > l.last+maxTxIDGap {
 		l.discardBufferedRecordsLocked(tx - 1)
 		l.files = nil
 	}
+
 	for l.last+1 < tx {
 		l.open.appendRecord(nil)
 		l.last++
 	}
 	l.open.appendRecord(rec)
 	l.last = tx
+
 	if len(l.open.data) >= chunkSize {
 		l.endChunkLocked()
 	}
 	if len(rec) > 0 {
-		l.wakeReaders()
+		l.wakeReadersLocked()
 	}
 }
 
@@ -174,16 +178,21 @@ func (l *Log) endChunkLocked() {
 	if l.open.count == 0 {
 		return
 	}
+
 	full := l.open
 	l.pending = append(l.pending, &full)
 	l.open = chunk{first: l.last + 1}
+
+	// If too many chunks are pending, drop the oldest. The files go with them, because the range of
+	// available events must have no gap.
 	limit := maxPendingChunks
 	if l.opt.Keep <= 0 {
 		limit = maxMemoryOnlyChunks
 	}
-	if over := len(l.pending) - limit; over > 0 {
-		l.pending = slices.Delete(l.pending, 0, over)
-		l.files, l.first = nil, l.pending[0].first
+	if excess := len(l.pending) - limit; excess > 0 {
+		l.pending = slices.Delete(l.pending, 0, excess)
+		l.files = nil
+		l.first = l.pending[0].first
 	}
 	l.changed.Broadcast()
 }
@@ -196,13 +205,13 @@ func (l *Log) Open(clusterID string) {
 	if l.opt.Keep <= 0 {
 		return
 	}
-	l.deleteNonContiguousEventFiles(l.first - 1)
+	l.deleteNonContiguousFilesLocked(l.first - 1)
 	l.wg.Go(l.writeLoop)
 }
 
-// deleteNonContiguousEventFiles keeps only the event files that lead up to lastTxID without a gap.
+// deleteNonContiguousFilesLocked keeps only the event files that lead up to lastTxID without a gap.
 // Later files hold transactions that will be replayed or were truncated.
-func (l *Log) deleteNonContiguousEventFiles(lastTxID dfs.TxID) {
+func (l *Log) deleteNonContiguousFilesLocked(lastTxID dfs.TxID) {
 	l.files = nil
 	entries, err := l.opt.FS.ReadDir(l.opt.Dir)
 	if err != nil {
@@ -211,37 +220,46 @@ func (l *Log) deleteNonContiguousEventFiles(lastTxID dfs.TxID) {
 		}
 		return
 	}
-	for _, e := range slices.Backward(entries) {
-		s, ok := parseChunkFileName(e.Name)
+
+	for _, entry := range slices.Backward(entries) {
+		span, ok := parseChunkFileName(entry.Name)
 		if !ok {
-			if strings.HasPrefix(e.Name, "."+filePrefix) { // a temporary file left by a crash
-				_ = l.opt.FS.Remove(path.Join(l.opt.Dir, e.Name)) // a failed removal is retried at the next start
+			// Remove a temporary file left by a crash. If that fails, the next start tries again.
+			if strings.HasPrefix(entry.Name, "."+filePrefix) {
+				_ = l.opt.FS.Remove(path.Join(l.opt.Dir, entry.Name))
 			}
 			continue
 		}
+
 		// Check the cluster ID of the newest event file only. Older ones are checked when read.
-		if s.last == lastTxID && (len(l.files) > 0 || l.mayBelongToCluster(s)) {
-			l.files = append(l.files, s)
-			lastTxID = s.first - 1
+		if span.last == lastTxID && (len(l.files) > 0 || l.mayBelongToCluster(span)) {
+			l.files = append(l.files, span)
+			lastTxID = span.first - 1
 			continue
 		}
-		l.removeFile(s)
+		l.removeFile(span)
 	}
+
 	slices.Reverse(l.files)
 	if len(l.files) > 0 {
 		l.first = l.files[0].first
 	}
 }
 
+// filePath returns the path of the event file for the given transactions.
+func (l *Log) filePath(span txRange) string {
+	return path.Join(l.opt.Dir, chunkFileName(span.first, span.last))
+}
+
 // mayBelongToCluster reports whether an event file is neither corrupt nor another cluster's. An I/O
-// error may pass, so it is no reason to delete the file and all older ones.
-func (l *Log) mayBelongToCluster(s txRange) bool {
-	_, err := readChunkFile(l.opt.FS, path.Join(l.opt.Dir, chunkFileName(s.first, s.last)), s, l.cluster)
+// error may be transient, so it is no reason to delete the file and all older ones.
+func (l *Log) mayBelongToCluster(span txRange) bool {
+	_, err := readChunkFile(l.opt.FS, l.filePath(span), span, l.cluster)
 	return !dfs.Is(err, dfs.Corrupt)
 }
 
-func (l *Log) removeFile(s txRange) {
-	if err := l.opt.FS.Remove(path.Join(l.opt.Dir, chunkFileName(s.first, s.last))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func (l *Log) removeFile(span txRange) {
+	if err := l.opt.FS.Remove(l.filePath(span)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.opt.Log.Warn("cannot remove an old inotify event file", "err", err)
 	}
 }
@@ -258,21 +276,25 @@ func (l *Log) writeLoop() {
 		if len(l.pending) == 0 {
 			return
 		}
-		c := l.pending[0]
+
+		oldest := l.pending[0]
 		l.mu.Unlock()
-		err := l.writeChunkFile(c)
+		err := l.writeChunkFile(oldest)
 		l.mu.Lock()
+
 		// A stalled directory may return. Dropping the chunk would also drop all earlier events.
-		if l.isStalled = errors.Is(err, vfs.ErrStalled) && !l.closed; l.isStalled {
+		l.isStalled = errors.Is(err, vfs.ErrStalled) && !l.closed
+		if l.isStalled {
 			l.changed.Broadcast()
 			l.waitForChangeLocked(stallRetryInterval)
 			continue
 		}
-		old := l.recordChunkWritten(c, err)
+
+		expiredFiles := l.recordChunkWrittenLocked(oldest, err)
 		l.changed.Broadcast()
 		l.mu.Unlock()
-		for _, s := range old {
-			l.removeFile(s)
+		for _, span := range expiredFiles {
+			l.removeFile(span)
 		}
 		l.mu.Lock()
 	}
@@ -280,11 +302,12 @@ func (l *Log) writeLoop() {
 
 // waitForChangeLocked waits until l.changed is signaled, or for at most the given time.
 func (l *Log) waitForChangeLocked(limit time.Duration) {
-	defer time.AfterFunc(limit, func() {
+	timer := time.AfterFunc(limit, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.changed.Broadcast()
-	}).Stop()
+	})
+	defer timer.Stop()
 	l.changed.Wait()
 }
 
@@ -292,34 +315,44 @@ func (l *Log) writeChunkFile(c *chunk) error {
 	if err := l.opt.FS.MkdirAll(l.opt.Dir); err != nil {
 		return fmt.Errorf("changes: %w", err)
 	}
+
 	file := c.encode(l.cluster)
 	if l.opt.HasSpace != nil && !l.opt.HasSpace(int64(len(file))) {
 		return errors.New("the remaining disk space is reserved for the edit log and images")
 	}
-	return l.opt.FS.Publish(path.Join(l.opt.Dir, chunkFileName(c.first, c.lastTxID())), func(w io.Writer) error {
+	return l.opt.FS.Publish(l.filePath(txRange{c.first, c.lastTxID()}), func(w io.Writer) error {
 		_, err := w.Write(file)
 		return err
 	})
 }
 
-// recordChunkWritten updates the list of event files after an attempt to write c. It returns the
-// files that the caller should delete.
-func (l *Log) recordChunkWritten(c *chunk, writeErr error) (expiredFiles []txRange) {
+// recordChunkWrittenLocked updates the list of event files after an attempt to write c. It returns
+// the files that the caller should delete.
+func (l *Log) recordChunkWrittenLocked(c *chunk, writeErr error) (expiredFiles []txRange) {
 	if len(l.pending) == 0 || l.pending[0] != c {
 		return []txRange{{c.first, c.lastTxID()}} // the log was reset during the write
 	}
 	l.pending = slices.Delete(l.pending, 0, 1)
+
 	if writeErr != nil {
 		if !l.writeFailed {
-			l.opt.Log.Warn("cannot write inotify events; inotify clients and the history window may miss some", "dir", l.opt.Dir, "err", writeErr)
+			l.opt.Log.Warn("cannot write inotify events; inotify clients and the history window may miss some",
+				"dir", l.opt.Dir, "err", writeErr)
 		}
 		l.writeFailed = true
-		l.files, l.first = nil, c.lastTxID()+1
+		l.files = nil
+		l.first = c.lastTxID() + 1
 		return nil
 	}
-	l.cached, l.writeFailed = c, false
+
+	l.cached = c
+	l.writeFailed = false
 	l.files = append(l.files, txRange{c.first, c.lastTxID()})
-	for len(l.files) > l.opt.Files || len(l.files) > 1 && (l.files[0].last+dfs.TxID(l.opt.Keep) < l.last || l.files[0].last < l.deletableBefore) {
+
+	isExpired := func(file txRange) bool {
+		return file.last+dfs.TxID(l.opt.Keep) < l.last || file.last < l.deletableBefore
+	}
+	for len(l.files) > l.opt.Files || len(l.files) > 1 && isExpired(l.files[0]) {
 		expiredFiles = append(expiredFiles, l.files[0])
 		l.files = slices.Delete(l.files, 0, 1)
 		l.first = l.files[0].first
@@ -369,6 +402,7 @@ func (l *Log) Read(from dfs.TxID, each func(tx dfs.TxID, rec []byte) bool) (firs
 		if !ok {
 			return first, last
 		}
+
 		for tx, rec := range c.recordsFrom(from) {
 			if first == 0 {
 				first = tx
@@ -401,10 +435,12 @@ func (l *Log) findChunkForTxID(tx dfs.TxID, skipGap bool) (chunk, bool) {
 		if tx < l.first && !skipGap {
 			return chunk{}, false // the chunk was discarded; the next Read reports the gap
 		}
+
 		tx = max(tx, l.first)
 		if tx > l.last {
 			return chunk{}, false
 		}
+
 		if tx >= l.open.first {
 			return l.open, true
 		}
@@ -416,35 +452,38 @@ func (l *Log) findChunkForTxID(tx dfs.TxID, skipGap bool) (chunk, bool) {
 		if l.cached != nil && l.cached.first <= tx && tx <= l.cached.lastTxID() {
 			return *l.cached, true
 		}
-		if c := l.loadChunkFileForTxID(tx); c != nil {
+		if c := l.loadChunkFileLocked(tx); c != nil {
 			return *c, true
 		}
 	}
 }
 
-// loadChunkFileForTxID reads the event file that contains tx, releasing the lock meanwhile. On an
+// loadChunkFileLocked reads the event file that contains tx, releasing the lock meanwhile. On an
 // error it discards that file and all earlier ones, and returns nil.
-func (l *Log) loadChunkFileForTxID(tx dfs.TxID) *chunk {
+func (l *Log) loadChunkFileLocked(tx dfs.TxID) *chunk {
 	at := slices.IndexFunc(l.files, func(s txRange) bool { return s.first <= tx && tx <= s.last })
 	if at < 0 {
 		l.first = max(l.first, tx+1) // should not happen; skip tx so that the caller cannot loop forever
 		return nil
 	}
-	s := l.files[at]
+
+	span := l.files[at]
 	l.mu.Unlock()
-	c, err := readChunkFile(l.opt.FS, path.Join(l.opt.Dir, chunkFileName(s.first, s.last)), s, l.cluster)
+	c, err := readChunkFile(l.opt.FS, l.filePath(span), span, l.cluster)
 	l.mu.Lock()
 	if err == nil {
 		l.cached = c
 		return c
 	}
-	if at := slices.Index(l.files, s); at >= 0 {
+
+	// The list of files may have changed while the lock was released.
+	if at := slices.Index(l.files, span); at >= 0 {
 		// Do not warn about a missing file: it was deleted to free disk space, and that was logged.
 		if !errors.Is(err, fs.ErrNotExist) {
 			l.opt.Log.Warn("cannot read an inotify event file; inotify clients may miss events", "err", err)
 		}
 		l.files = slices.Delete(l.files, 0, at+1)
-		l.first = s.last + 1
+		l.first = span.last + 1
 	}
 	return nil
 }
@@ -464,11 +503,13 @@ func (l *Log) Wait(ctx context.Context, after dfs.TxID) error {
 		l.mu.Unlock()
 		return nil
 	}
+
 	if l.added == nil {
 		l.added = make(chan struct{})
 	}
 	added := l.added
 	l.mu.Unlock()
+
 	select {
 	case <-added:
 		return nil
