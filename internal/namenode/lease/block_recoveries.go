@@ -45,19 +45,23 @@ func (r *BlockRecoveries) Reset() {
 
 // RecordScheduled records a scheduled block recovery and the minimum delay before it is retried.
 // It returns false if a newer recovery exists.
-func (r *BlockRecoveries) RecordScheduled(id dfs.BlockID, recovery Recovery, minRetryDelay time.Duration) bool {
+func (r *BlockRecoveries) RecordScheduled(
+	id dfs.BlockID, recovery Recovery, minRetryDelay time.Duration,
+) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.byBlock[id]
 	if old.GenStamp > recovery.GenStamp {
 		return false
 	}
+
 	// Double only the time that has passed, because a client can ask for an earlier attempt.
 	waited := min(old.backoff, recovery.StartTime.Sub(old.StartTime))
 	recovery.backoff = max(minRetryDelay, min(2*waited, MaxRecoveryBackoff))
 	if recovery.Source == 0 {
 		recovery.TruncateBytes = max(recovery.TruncateBytes, old.TruncateBytes)
 	}
+
 	if r.byBlock == nil {
 		r.byBlock = map[dfs.BlockID]Recovery{}
 	}
@@ -81,8 +85,10 @@ func (r *BlockRecoveries) GiveUp(id dfs.BlockID) {
 	if r.givenUp == nil {
 		r.givenUp = map[dfs.BlockID]bool{}
 	}
+
 	if old, ok := r.byBlock[id]; ok && !r.givenUp[id] {
-		old.StartTime, old.backoff = time.Time{}, 0
+		old.StartTime = time.Time{}
+		old.backoff = 0
 		r.byBlock[id] = old
 	}
 	r.givenUp[id] = true
@@ -132,9 +138,10 @@ func (r *BlockRecoveries) IsBackingOff(id dfs.BlockID, now time.Time, minDelay, 
 func (r *BlockRecoveries) FileRecoveryStatus(file dfs.InodeID) (truncateBytes int64, recovering bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, x := range r.byBlock {
-		if x.File == file {
-			truncateBytes, recovering = truncateBytes+x.TruncateBytes, true
+	for _, recovery := range r.byBlock {
+		if recovery.File == file {
+			truncateBytes += recovery.TruncateBytes
+			recovering = true
 		}
 	}
 	return truncateBytes, recovering
@@ -146,8 +153,8 @@ func (r *BlockRecoveries) FileRecoveryStatus(file dfs.InodeID) (truncateBytes in
 func (r *BlockRecoveries) CopyOnTruncateTarget(source dfs.BlockID) dfs.BlockID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for id, x := range r.byBlock {
-		if x.Source == source && source != 0 {
+	for id, recovery := range r.byBlock {
+		if recovery.Source == source && source != 0 {
 			return id
 		}
 	}

@@ -36,19 +36,22 @@ type committedBlock struct {
 
 // RecordCommitted records a committed block. It returns whether the block has ever had its minimum
 // of replicas, and whether it was committed so long ago that no more block reports are expected.
-func (c *CommittedBlocks) RecordCommitted(id dfs.BlockID, hasMinReplicas bool, now time.Time) (replicated, overdue bool) {
+func (c *CommittedBlocks) RecordCommitted(
+	id dfs.BlockID, hasMinReplicas bool, now time.Time,
+) (replicated, overdue bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.blocks == nil {
 		c.blocks = map[dfs.BlockID]committedBlock{}
 	}
-	b, ok := c.blocks[id]
+
+	block, ok := c.blocks[id]
 	if !ok {
-		b.since = now
+		block.since = now
 	}
-	b.replicated = b.replicated || hasMinReplicas
-	c.blocks[id] = b
-	return b.replicated, now.Sub(b.since) >= committedBlockTimeout
+	block.replicated = block.replicated || hasMinReplicas
+	c.blocks[id] = block
+	return block.replicated, now.Sub(block.since) >= committedBlockTimeout
 }
 
 // Remove drops a block that is complete or deleted.

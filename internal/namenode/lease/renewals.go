@@ -25,7 +25,12 @@ type RenewalTracker struct {
 
 // NewRenewalTracker returns a tracker in which every lease counts as renewed at now.
 func NewRenewalTracker(softLimit, hardLimit time.Duration, now time.Time) *RenewalTracker {
-	return &RenewalTracker{softLimit: softLimit, hardLimit: hardLimit, start: now, lastRenewal: map[string]time.Time{}}
+	return &RenewalTracker{
+		softLimit:   softLimit,
+		hardLimit:   hardLimit,
+		start:       now,
+		lastRenewal: map[string]time.Time{},
+	}
 }
 
 // Reset marks every lease as renewed at now.
@@ -90,13 +95,13 @@ func (r *RenewalTracker) SoftExpiredHolders(now time.Time) []string {
 func (r *RenewalTracker) holdersNotRenewedWithin(now time.Time, limit time.Duration) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var out []string
-	for h, t := range r.lastRenewal {
-		if now.Sub(t) > limit {
-			out = append(out, h)
+	var holders []string
+	for holder, renewedAt := range r.lastRenewal {
+		if now.Sub(renewedAt) > limit {
+			holders = append(holders, holder)
 		}
 	}
-	return out
+	return holders
 }
 
 // RemoveIdleHolder stops tracking a lease holder, which must have no open files. It does nothing if

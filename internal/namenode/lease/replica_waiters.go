@@ -54,6 +54,7 @@ func (w *ReplicaWaiters) NotifyFinalized(id dfs.BlockID) {
 	if w.count.Load() == 0 {
 		return
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, ch := range w.byBlock[id] {
