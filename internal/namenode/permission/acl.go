@@ -25,13 +25,14 @@ type aclBuilder struct {
 
 // add adds an ACL entry. fromSpec is set if the caller supplied it, rather than the existing ACL.
 func (b *aclBuilder) add(e dfs.ACLEntry, fromSpec bool) {
-	s := &b.scope[e.Scope]
-	s.dirty = s.dirty || fromSpec
+	scope := &b.scope[e.Scope]
+	scope.dirty = scope.dirty || fromSpec
 	if e.Type != dfs.ACLMask {
 		b.list = append(b.list, e)
 		return
 	}
-	s.mask, s.maskDirty = &e, s.maskDirty || fromSpec
+	scope.mask = &e
+	scope.maskDirty = scope.maskDirty || fromSpec
 }
 
 // sameACLKeyPredicate returns a predicate for entries with the same scope, type and name as a.
@@ -45,19 +46,21 @@ func MergeACL(existing, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var b aclBuilder
-	for _, e := range existing {
-		at, found := binarySearchACLEntry(spec, e)
+	for _, entry := range existing {
+		at, found := binarySearchACLEntry(spec, entry)
 		if !found {
-			b.add(e, false)
+			b.add(entry, false)
 			continue
 		}
 		// If spec has duplicate entries, pick the same one as HDFS's binary search would.
 		b.add(spec[at], true)
-		spec = slices.DeleteFunc(spec, sameACLKeyPredicate(e))
+		spec = slices.DeleteFunc(spec, sameACLKeyPredicate(entry))
 	}
-	for _, e := range spec {
-		b.add(e, true)
+
+	for _, entry := range spec {
+		b.add(entry, true)
 	}
 	return b.buildACL()
 }
@@ -85,14 +88,15 @@ func RemoveACLEntries(existing, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var b aclBuilder
-	for _, e := range existing {
-		if !slices.ContainsFunc(spec, sameACLKeyPredicate(e)) {
-			b.add(e, false)
+	for _, entry := range existing {
+		if !slices.ContainsFunc(spec, sameACLKeyPredicate(entry)) {
+			b.add(entry, false)
 			continue
 		}
-		b.scope[e.Scope].dirty = true
-		b.scope[e.Scope].maskDirty = b.scope[e.Scope].maskDirty || e.Type == dfs.ACLMask
+		b.scope[entry.Scope].dirty = true
+		b.scope[entry.Scope].maskDirty = b.scope[entry.Scope].maskDirty || entry.Type == dfs.ACLMask
 	}
 	return b.buildACL()
 }
@@ -104,13 +108,14 @@ func ReplaceACL(existing, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var b aclBuilder
-	for _, e := range spec {
-		b.add(e, true)
+	for _, entry := range spec {
+		b.add(entry, true)
 	}
-	for _, e := range existing {
-		if !b.scope[e.Scope].dirty {
-			b.add(e, false)
+	for _, entry := range existing {
+		if !b.scope[entry.Scope].dirty {
+			b.add(entry, false)
 		}
 	}
 	return b.buildACL()
@@ -124,17 +129,18 @@ func sortAndCheckACLSpec(spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 
 func checkACLSize(acl []dfs.ACLEntry) error {
 	access, defaults := protocol.SplitACLByScope(acl)
-	for _, part := range []struct {
-		name string
-		n    int
-	}{{"access", len(access)}, {"default", len(defaults)}} {
-		if part.n > dfs.MaxACLEntries {
-			return InvalidACLError(
-				"ACL has " + strconv.Itoa(part.n) + " " + part.name + " entries, which exceeds maximum of " + strconv.Itoa(dfs.MaxACLEntries) + ".",
-			)
-		}
+	if len(access) > dfs.MaxACLEntries {
+		return tooManyEntriesError("access", len(access))
+	}
+	if len(defaults) > dfs.MaxACLEntries {
+		return tooManyEntriesError("default", len(defaults))
 	}
 	return nil
+}
+
+func tooManyEntriesError(scope string, count int) error {
+	return InvalidACLError("ACL has " + strconv.Itoa(count) + " " + scope + " entries, " +
+		"which exceeds maximum of " + strconv.Itoa(dfs.MaxACLEntries) + ".")
 }
 
 // InvalidACLError returns HDFS's error for an invalid ACL.
@@ -148,20 +154,22 @@ func (b *aclBuilder) buildACL() ([]dfs.ACLEntry, error) {
 	if err := b.addMasks(); err != nil {
 		return nil, err
 	}
+
 	slices.SortStableFunc(b.list, protocol.CompareACL)
-	base := 0
-	for i, e := range b.list {
-		if i > 0 && protocol.CompareACL(b.list[i-1], e) == 0 {
+	numBaseEntries := 0
+	for i, entry := range b.list {
+		if i > 0 && protocol.CompareACL(b.list[i-1], entry) == 0 {
 			return nil, InvalidACLError("multiple entries with same scope, type and name.")
 		}
-		if e.Name != "" && (e.Type == dfs.ACLMask || e.Type == dfs.ACLOther) {
-			return nil, InvalidACLError("this entry type must not have a name: " + e.String() + ".")
+		if entry.Name != "" && (entry.Type == dfs.ACLMask || entry.Type == dfs.ACLOther) {
+			return nil, InvalidACLError("this entry type must not have a name: " + entry.String() + ".")
 		}
-		if e.Scope == dfs.ACLAccess && e.Name == "" && e.Type != dfs.ACLMask {
-			base++
+		if entry.Scope == dfs.ACLAccess && entry.Name == "" && entry.Type != dfs.ACLMask {
+			numBaseEntries++
 		}
 	}
-	if base != 3 {
+
+	if numBaseEntries != 3 {
 		return nil, InvalidACLError("the user, group and other entries are required.")
 	}
 	return b.list, checkACLSize(b.list)
@@ -172,6 +180,7 @@ func (b *aclBuilder) addMissingDefaultEntries() {
 	if !slices.ContainsFunc(b.list, func(e dfs.ACLEntry) bool { return e.Scope == dfs.ACLDefault }) {
 		return
 	}
+
 	for _, typ := range []dfs.ACLType{dfs.ACLUser, dfs.ACLGroup, dfs.ACLOther} {
 		if slices.ContainsFunc(b.list, sameACLKeyPredicate(dfs.ACLEntry{Type: typ, Scope: dfs.ACLDefault})) {
 			continue
@@ -189,26 +198,27 @@ func (b *aclBuilder) addMissingDefaultEntries() {
 // permissions that it limits. An ACL with named users or groups requires a mask.
 func (b *aclBuilder) addMasks() error {
 	for i := range b.scope {
-		s := &b.scope[i]
+		scope := &b.scope[i]
 		var union dfs.Access
-		named, any := false, false
-		for _, e := range b.list {
-			if int(e.Scope) != i {
+		hasNamed, hasEntries := false, false
+		for _, entry := range b.list {
+			if int(entry.Scope) != i {
 				continue
 			}
-			any = true
-			named = named || e.Name != ""
-			if e.Type == dfs.ACLGroup || e.Name != "" {
-				union |= e.Perm
+			hasEntries = true
+			hasNamed = hasNamed || entry.Name != ""
+			if entry.Type == dfs.ACLGroup || entry.Name != "" {
+				union |= entry.Perm
 			}
 		}
+
 		switch {
-		case !any:
-		case s.mask == nil && named && s.maskDirty:
+		case !hasEntries: // an empty scope gets no mask
+		case scope.mask == nil && hasNamed && scope.maskDirty:
 			return InvalidACLError("mask is required and cannot be deleted.")
-		case s.mask != nil && (!s.dirty || s.maskDirty):
-			b.list = append(b.list, *s.mask)
-		case s.mask != nil || named:
+		case scope.mask != nil && (!scope.dirty || scope.maskDirty):
+			b.list = append(b.list, *scope.mask)
+		case scope.mask != nil || hasNamed:
 			b.list = append(b.list, dfs.ACLEntry{Type: dfs.ACLMask, Scope: dfs.ACLScope(i), Perm: union})
 		}
 	}

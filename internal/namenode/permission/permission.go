@@ -68,89 +68,101 @@ type RequiredAccess struct {
 	Optional bool
 }
 
-// CheckPermission returns an error unless the user can traverse the path and has the access in p.
-func (c *Checker) CheckPermission(w *namespace.ResolvedPath, p RequiredAccess) error {
-	if err := c.CheckTraverse(w, p.Create); err != nil {
+// CheckPermission returns an error unless the user can traverse the path and has the required
+// access.
+func (c *Checker) CheckPermission(walk *namespace.ResolvedPath, required RequiredAccess) error {
+	if err := c.CheckTraverse(walk, required.Create); err != nil {
 		return err
 	}
 	if c.IsSuperuser {
 		return nil
 	}
-	last := w.Last()
-	if p.Parent&dfs.Write != 0 && last != nil {
-		if err := c.checkStickyBit(w); err != nil {
+
+	target := walk.Last()
+	if required.Parent&dfs.Write != 0 && target != nil {
+		if err := c.checkStickyBit(walk); err != nil {
 			return err
 		}
 	}
-	if a := nearestExistingAncestor(w); a != nil && p.Ancestor != 0 && !c.HasAccess(p.Ancestor, a) {
-		return c.accessDeniedAtComponent(w, p.Ancestor, min(len(w.Names), len(w.Inodes))-1)
+
+	ancestor := nearestExistingAncestor(walk)
+	if ancestor != nil && required.Ancestor != 0 && !c.HasAccess(required.Ancestor, ancestor) {
+		return c.accessDeniedAtComponent(walk, required.Ancestor, min(len(walk.Names), len(walk.Inodes))-1)
 	}
-	if d := w.Parent(); d != nil && p.Parent != 0 && !c.HasAccess(p.Parent, d) {
-		return c.accessDeniedAtComponent(w, p.Parent, len(w.Names)-1)
+	parent := walk.Parent()
+	if parent != nil && required.Parent != 0 && !c.HasAccess(required.Parent, parent) {
+		return c.accessDeniedAtComponent(walk, required.Parent, len(walk.Names)-1)
 	}
-	if last == nil || w.EndsInDotSnapshot() { // as in HDFS, .snapshot has no permissions of its own
+
+	if target == nil || walk.EndsInDotSnapshot() { // as in HDFS, .snapshot has no permissions of its own
 		return nil
 	}
-	if !c.HasAccess(p.Target, last) && (last.IsFile() || !p.FileOnly) {
-		return c.accessDeniedAtComponent(w, p.Target, len(w.Inodes)-1)
+	if !c.HasAccess(required.Target, target) && (target.IsFile() || !required.FileOnly) {
+		return c.accessDeniedAtComponent(walk, required.Target, len(walk.Inodes)-1)
 	}
-	if p.Owner && last.Owner != c.User {
-		path := w.PathTo(len(w.Inodes) - 1)
-		return &dfs.Error{Kind: dfs.Permission, Path: path,
-			Msg: "Permission denied. user=" + c.User + " is not the owner of inode=" + path}
+
+	if required.Owner && target.Owner != c.User {
+		path := walk.PathTo(len(walk.Inodes) - 1)
+		return &dfs.Error{
+			Kind: dfs.Permission,
+			Path: path,
+			Msg:  "Permission denied. user=" + c.User + " is not the owner of inode=" + path,
+		}
 	}
 	return nil
 }
 
 // nearestExistingAncestor returns the path's nearest existing ancestor, or nil for the root.
-func nearestExistingAncestor(w *namespace.ResolvedPath) *namespace.Inode {
-	if len(w.Names) == 0 {
+func nearestExistingAncestor(walk *namespace.ResolvedPath) *namespace.Inode {
+	if len(walk.Names) == 0 {
 		return nil
 	}
-	return &w.Inodes[min(len(w.Names), len(w.Inodes))-1]
+	return &walk.Inodes[min(len(walk.Names), len(walk.Inodes))-1]
 }
 
 // searchedDir returns the inode whose permissions decide whether path component i may be searched.
 // In a path that enters a snapshot, the snapshot's root stands in for the .snapshot directory and
 // its parent, as in HDFS.
-func searchedDir(w *namespace.ResolvedPath, i int) *namespace.Inode {
-	list := i
-	if !w.Inodes[i].IsDotSnapshotDir() {
-		list++
+func searchedDir(walk *namespace.ResolvedPath, i int) *namespace.Inode {
+	dotSnapshot := i
+	if !walk.Inodes[i].IsDotSnapshotDir() {
+		dotSnapshot++
 	}
-	if list+1 < len(w.Inodes) && w.Inodes[list].IsDotSnapshotDir() {
-		return &w.Inodes[list+1]
+	if dotSnapshot+1 < len(walk.Inodes) && walk.Inodes[dotSnapshot].IsDotSnapshotDir() {
+		return &walk.Inodes[dotSnapshot+1]
 	}
-	return &w.Inodes[i]
+	return &walk.Inodes[i]
 }
 
 // CheckTraverse checks that every existing ancestor is a directory that the user may search. With
 // forCreate, a file among them yields ParentNotDirectory instead of a permission error.
-func (c *Checker) CheckTraverse(w *namespace.ResolvedPath, forCreate bool) error {
-	for i := range min(len(w.Names), len(w.Inodes)) {
-		s := &w.Inodes[i]
-		if s.Type != dfs.TypeDirectory {
+func (c *Checker) CheckTraverse(walk *namespace.ResolvedPath, forCreate bool) error {
+	for i := range min(len(walk.Names), len(walk.Inodes)) {
+		if walk.Inodes[i].Type != dfs.TypeDirectory {
 			kind := dfs.Permission
 			if forCreate {
 				kind = dfs.ParentNotDirectory
 			}
-			path := w.PathTo(i)
+			path := walk.PathTo(i)
 			return &dfs.Error{Kind: kind, Path: path, Msg: path + " (is not a directory)"}
 		}
-		if dir := searchedDir(w, i); !c.HasAccess(dfs.Execute, dir) {
-			return c.PermissionDeniedError(dfs.Execute, w.PathTo(i), dir)
+		if dir := searchedDir(walk, i); !c.HasAccess(dfs.Execute, dir) {
+			return c.PermissionDeniedError(dfs.Execute, walk.PathTo(i), dir)
 		}
 	}
 	return nil
 }
 
 // checkStickyBit lets only the owner of a sticky directory, or of the child, remove the child.
-func (c *Checker) checkStickyBit(w *namespace.ResolvedPath) error {
-	parent, last := w.Parent(), w.Last()
-	if parent == nil || last == nil || parent.Mode&dfs.Sticky == 0 || parent.Owner == c.User || last.Owner == c.User {
+func (c *Checker) checkStickyBit(walk *namespace.ResolvedPath) error {
+	parent, last := walk.Parent(), walk.Last()
+	if parent == nil || last == nil || parent.Mode&dfs.Sticky == 0 {
 		return nil
 	}
-	return c.stickyBitError(w.PathTo(len(w.Inodes)-1), last, w.PathTo(len(w.Inodes)-2), parent)
+	if parent.Owner == c.User || last.Owner == c.User {
+		return nil
+	}
+	return c.stickyBitError(walk.PathTo(len(walk.Inodes)-1), last, walk.PathTo(len(walk.Inodes)-2), parent)
 }
 
 func (c *Checker) stickyBitError(path string, ino *namespace.Inode, dir string, parent *namespace.Inode) error {
@@ -160,8 +172,8 @@ func (c *Checker) stickyBitError(path string, ino *namespace.Inode, dir string, 
 	return &dfs.Error{Kind: dfs.Permission, Path: path, Msg: string(b)}
 }
 
-func (c *Checker) accessDeniedAtComponent(w *namespace.ResolvedPath, want dfs.Access, i int) error {
-	return c.PermissionDeniedError(want, w.PathTo(i), &w.Inodes[i])
+func (c *Checker) accessDeniedAtComponent(walk *namespace.ResolvedPath, want dfs.Access, i int) error {
+	return c.PermissionDeniedError(want, walk.PathTo(i), &walk.Inodes[i])
 }
 
 // PermissionDeniedError returns a permission error with HDFS's exact wording, because some clients
@@ -173,13 +185,16 @@ func (c *Checker) PermissionDeniedError(want dfs.Access, path string, ino *names
 	return &dfs.Error{Kind: dfs.Permission, Path: path, Msg: string(b)}
 }
 
-var accessNames = [8]string{"NONE", "EXECUTE", "WRITE", "WRITE_EXECUTE", "READ", "READ_EXECUTE", "READ_WRITE", "ALL"}
+var accessNames = [8]string{
+	"NONE", "EXECUTE", "WRITE", "WRITE_EXECUTE", "READ", "READ_EXECUTE", "READ_WRITE", "ALL",
+}
 
 // appendInodeDescription formats an inode as "path":owner:group:drwxr-xr-x and appends it to b.
 func appendInodeDescription(b []byte, path string, ino *namespace.Inode) []byte {
 	b = append(append(append(b, '"'), path...), '"', ':')
 	b = append(append(b, ino.Owner...), ':')
 	b = append(append(b, ino.Group...), ':')
+
 	letter := byte('-')
 	if ino.Type == dfs.TypeDirectory {
 		letter = 'd'
@@ -198,31 +213,34 @@ func (c *Checker) hasAccessByACL(want dfs.Access, ino *namespace.Inode) bool {
 	if len(access) == 0 { // the inode has only a default ACL
 		return c.hasAccessByMode(want, ino)
 	}
+
 	mask := dfs.Access(ino.Mode >> 3)
-	named := false
+	isDeniedByGroup := false
 	for i := range access {
-		e := &access[i]
-		switch e.Type {
+		entry := &access[i]
+		switch entry.Type {
 		case dfs.ACLUser:
-			if e.Name == c.User {
-				return e.Perm&mask&want == want
+			if entry.Name == c.User {
+				return entry.Perm&mask&want == want
 			}
 		case dfs.ACLGroup:
-			group := e.Name
+			group := entry.Name
 			if group == "" {
 				group = ino.Group
 			}
+
 			if !slices.Contains(c.Groups, group) {
-				named = named || c.GroupsIncomplete && e.Perm&mask&want != want
+				// If the lookup failed, the user may be in this group, so its denial counts.
+				isDeniedByGroup = isDeniedByGroup || c.GroupsIncomplete && entry.Perm&mask&want != want
 				continue
 			}
-			if e.Perm&mask&want == want {
+			if entry.Perm&mask&want == want {
 				return true
 			}
-			named = true
+			isDeniedByGroup = true
 		}
 	}
-	return !named && dfs.Access(ino.Mode)&want == want
+	return !isDeniedByGroup && dfs.Access(ino.Mode)&want == want
 }
 
 // DirCheck returns a function that checks the user's access to each directory of a subtree.
