@@ -106,14 +106,17 @@ func (c *Cluster) CountMember(m Membership, delta int) {
 	if m.hasParity {
 		c.ParityNodes += delta
 	}
-	if c.Racks[m.rack] += delta; c.Racks[m.rack] == 0 {
+	c.Racks[m.rack] += delta
+	if c.Racks[m.rack] == 0 {
 		delete(c.Racks, m.rack)
 	}
 }
 
 // RecountNodes computes the counts of c from c.Nodes.
 func (c *Cluster) RecountNodes() {
-	c.Racks, c.InServiceNodes, c.ParityNodes = map[string]int{}, 0, 0
+	c.Racks = map[string]int{}
+	c.InServiceNodes = 0
+	c.ParityNodes = 0
 	for _, n := range c.Nodes {
 		c.CountMember(n.Membership(), 1)
 	}
@@ -182,7 +185,9 @@ func (c *Cluster) ChooseVolume(n *Node, t dfs.StorageType, length int64, random 
 	return nil
 }
 
-func (c *Cluster) chooseVolumeOfHealth(n *Node, health Health, t dfs.StorageType, length int64, random uint64) *Volume {
+func (c *Cluster) chooseVolumeOfHealth(
+	n *Node, health Health, t dfs.StorageType, length int64, random uint64,
+) *Volume {
 	length = max(1, length)
 	minFree := length * int64(max(1, c.MinFreeBlocks))
 	weight := func(v *Volume) uint64 {
@@ -192,10 +197,12 @@ func (c *Cluster) chooseVolumeOfHealth(n *Node, health Health, t dfs.StorageType
 		}
 		return uint64(free)
 	}
+
 	var total uint64
 	for _, v := range n.Volumes {
 		total += weight(v)
 	}
+
 	random %= max(1, total)
 	for _, v := range n.Volumes {
 		if random < weight(v) {
@@ -227,7 +234,9 @@ func RequiredStorageTypes(policy uint8, count int) []dfs.StorageType {
 
 // MatchStorageTypes compares volumes with the storage types that a policy requires for count
 // replicas. It returns the volumes that are not needed, and the types that no volume provides.
-func MatchStorageTypes(policy uint8, count int, volumes []*Volume) (surplus []*Volume, missing []dfs.StorageType) {
+func MatchStorageTypes(
+	policy uint8, count int, volumes []*Volume,
+) (surplus []*Volume, missing []dfs.StorageType) {
 	missing = RequiredStorageTypes(policy, count)
 	for _, v := range volumes {
 		if i := slices.Index(missing, v.Report.Type); i >= 0 {

@@ -59,7 +59,7 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 		return need > 1 && !spansTwoRacks(others, nil) && r.Node.Rack != others[0].Node.Rack
 	}
 
-	hasDoubtfulHome := func(o *Block) bool { return !c.hasCurrentReplicaList(o.Home) }
+	hasDoubtfulHome := func(other *Block) bool { return !c.hasCurrentReplicaList(other.Home) }
 	switch {
 	case len(remaining) < need, s.blocksWithoutOwnNode > 0, grouped && b.Home.Node == r.Node:
 		return Unsafe
@@ -78,9 +78,9 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 func (r Replica) NeedsVerification() bool { return r.State == Live && !r.Verified && !r.Node.IsHadoop }
 
 func (s *Stripe) checkCorruptReplicaDeletion(b *Block, r Replica) DeletionSafety {
-	isDoubtful := func(o *Block) bool { return !o.IsReadableFrom(s.Cluster.hasCurrentReplicaList) }
+	isDoubtful := func(other *Block) bool { return !other.IsReadableFrom(s.Cluster.hasCurrentReplicaList) }
 	isOnSameNode := func(v *Volume) bool { return v.Node == r.Node }
-	isKnownIntact := func(o Replica) bool { return o.State == Live && o.Verified }
+	isKnownIntact := func(other Replica) bool { return other.State == Live && other.Verified }
 
 	switch {
 	case r.GenStamp == b.GenStamp && b.IsReadableFrom(isOnSameNode):
@@ -159,10 +159,13 @@ func (s *Stripe) deletionScore(b *Block, r Replica, live, surplus []*Volume) (sc
 	if s.Cluster.IsOutOfContact(r.Node) {
 		score += weightOutOfContact
 	}
-	isNeighbor := func(o Replica) bool { return o.State == Live && o.Node.Rack == r.Node.Rack }
-	score += weightRackNeighbor * float64(s.CountBlocks(func(o *Block) bool {
-		return o != b && o.Count(Live) == 1 && slices.ContainsFunc(o.Replicas, isNeighbor)
-	}))
+
+	isNeighbor := func(other Replica) bool { return other.State == Live && other.Node.Rack == r.Node.Rack }
+	isAloneOnSameRack := func(other *Block) bool {
+		return other != b && other.Count(Live) == 1 && slices.ContainsFunc(other.Replicas, isNeighbor)
+	}
+	score += weightRackNeighbor * float64(s.CountBlocks(isAloneOnSameRack))
+
 	if !r.Verified && r.Node.IsHadoop {
 		score += weightUnverifiable
 	}

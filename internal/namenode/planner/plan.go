@@ -91,40 +91,41 @@ type Plan struct {
 // only on the current state, so duplicate, late or reordered events do no harm.
 func (s *Stripe) Plan(b *Block, opts Options) Plan {
 	want := s.expectedLiveReplicas(b)
-	p := Plan{Priority: s.repairPriority(b, want)}
+	plan := Plan{Priority: s.repairPriority(b, want)}
 
 	for _, r := range b.Replicas {
 		if r.State == Excess && s.CheckDeletion(b, r) == Unsafe {
-			p.Restore = append(p.Restore, r.Volume)
+			plan.Restore = append(plan.Restore, r.Volume)
 		}
 	}
-	if p.Restore == nil && !opts.NoDeletion {
-		p.Delete = s.chooseReplicasToDelete(b, want)
+	if plan.Restore == nil && !opts.NoDeletion {
+		plan.Delete = s.chooseReplicasToDelete(b, want)
 	}
 
 	switch {
-	case p.Priority != PriorityNone && !b.Readable && !s.IsRecoverable():
-		p.Wait = WaitNoSource
+	case plan.Priority != PriorityNone && !b.Readable && !s.IsRecoverable():
+		plan.Wait = WaitNoSource
 	case b.Count(Pending) > 0:
-		p.Wait = WaitInProgress
-	case p.Priority == PriorityNone:
+		plan.Wait = WaitInProgress
+	case plan.Priority == PriorityNone:
 		if b.Count(Awaited) > 0 && b.Count(Live) < want {
-			p.Wait = WaitPipeline
+			plan.Wait = WaitPipeline
 		}
-	case !opts.Repair || p.Restore != nil:
-		p.Wait = WaitQueued
+	case !opts.Repair || plan.Restore != nil:
+		plan.Wait = WaitQueued
 	default:
-		r := repair{s: s, b: b, plan: p, opts: opts, rng: rand.New(rand.NewPCG(opts.Seed, 0))}
+		r := repair{s: s, b: b, plan: plan, opts: opts, rng: rand.New(rand.NewPCG(opts.Seed, 0))}
 		return r.choosePlan(max(1, want-b.Count(Live)-b.Count(Awaited)))
 	}
-	return p
+	return plan
 }
 
 // expectedLiveReplicas returns how many live replicas b needs. As in HDFS, replicas in maintenance
 // are not replaced as long as MaintenanceMin replicas, or enough internal blocks for a read,
 // remain.
 func (s *Stripe) expectedLiveReplicas(b *Block) int {
-	required, away := s.RequiredReplicas(b), b.Count(Maintenance)+b.Count(Offline)
+	required := s.RequiredReplicas(b)
+	away := b.Count(Maintenance) + b.Count(Offline)
 	switch {
 	case away == 0:
 		return required
@@ -159,6 +160,7 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 		return PriorityNone
 	}
 
+	// The block lacks redundancy. The less it has left, the more urgent its repair is.
 	spareBlocks := max(0, s.Tolerance()-s.blocksWithoutOwnNode)
 	switch {
 	case live <= 1 && spareBlocks == 0:
@@ -175,7 +177,7 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 func (s *Stripe) priorityOfLostBlock(b *Block) int {
 	switch {
 	case s.EC != nil:
-		if b != s.FindBlock(func(o *Block) bool { return !o.Readable }) {
+		if b != s.FindBlock(func(other *Block) bool { return !other.Readable }) {
 			return PriorityNone
 		}
 	case b.Kind != protocol.BlockOfFile:

@@ -17,19 +17,21 @@ func (s *Stripe) isMisreplicated(b *Block) bool {
 	case s.Parity != nil && len(racks) < len(s.Blocks):
 		return false
 	}
-	here := b.Home.Node.Rack
+
+	ownRack := b.Home.Node.Rack
 	for i := len(s.Blocks) - 1; &s.Blocks[i] != b; i-- {
 		later := &s.Blocks[i]
-		if later.Home != nil && later.Home.Node.Rack == here && !later.Leaving && !later.IsDeleted() {
+		if later.Home != nil && later.Home.Node.Rack == ownRack && !later.Leaving && !later.IsDeleted() {
 			return false
 		}
 	}
-	neighbors := s.countOtherBlocksOnRack(b, here)
+
+	neighbors := s.countOtherBlocksOnRack(b, ownRack)
 	if neighbors == 0 {
 		return false
 	}
-	for rack, nodes := range racks {
-		if s.countOtherBlocksOnRack(b, rack) < min(neighbors, nodes) {
+	for rack, numNodes := range racks {
+		if s.countOtherBlocksOnRack(b, rack) < min(neighbors, numNodes) {
 			return true
 		}
 	}
@@ -39,9 +41,10 @@ func (s *Stripe) isMisreplicated(b *Block) bool {
 // HasEnoughRacks reports whether the DataNodes in service allow a placement of a parity group or
 // block group that survives the loss of any rack.
 func (s *Stripe) HasEnoughRacks() bool {
-	room := 0
-	for _, nodes := range s.Cluster.Racks {
-		if room += min(nodes, s.Tolerance()); room >= len(s.Blocks) {
+	numPlaceable := 0
+	for _, numNodes := range s.Cluster.Racks {
+		numPlaceable += min(numNodes, s.Tolerance())
+		if numPlaceable >= len(s.Blocks) {
 			return true
 		}
 	}
@@ -68,6 +71,7 @@ func (s *Stripe) moveHomesOffCrowdedRacks() {
 		if b.Count(Live) < 2 || !s.HasEnoughRacks() || !s.isOnCrowdedRack(b) {
 			continue
 		}
+
 		for _, r := range b.Replicas {
 			if r.State == Live && s.BlockAssignedTo(r.Node) == nil &&
 				s.countOtherBlocksOnRack(b, r.Node.Rack) < s.Tolerance() {
@@ -96,8 +100,8 @@ func (s *Stripe) FindCriticalRack() string {
 // countOtherBlocksOnRack counts the stripe's blocks, other than b, whose assigned DataNode is on
 // the rack.
 func (s *Stripe) countOtherBlocksOnRack(b *Block, rack string) int {
-	return s.CountBlocks(func(o *Block) bool {
-		return o != b && o.Home != nil && o.Home.Node.Rack == rack
+	return s.CountBlocks(func(other *Block) bool {
+		return other != b && other.Home != nil && other.Home.Node.Rack == rack
 	})
 }
 
@@ -132,6 +136,7 @@ func (s *Stripe) CanMove(b *Block, from *Volume, to *Node) bool {
 	if !s.IsHealthy() || !to.InService() || b.HasReplicaOn(to) || s.isNodeUsedByStripe(to) {
 		return false
 	}
+
 	switch {
 	case s.Tolerance() == 0:
 		live := b.LiveVolumes()

@@ -59,7 +59,8 @@ func (r *repair) chooseActions(count int) WaitReason {
 	}
 
 	wait := r.chooseTargets(count)
-	if wait != WaitNoTarget || s.Parity == nil || !s.IsRecoverable() || r.plan.Priority == PriorityMisreplicated {
+	mayShrinkGroup := s.Parity != nil && s.IsRecoverable() && r.plan.Priority != PriorityMisreplicated
+	if wait != WaitNoTarget || !mayShrinkGroup {
 		return wait
 	}
 
@@ -107,36 +108,39 @@ const maxTargetProbes = 32
 // chooseTarget returns the best volume for a new replica, or nil and the reason why there is none.
 // kept lists the volumes of the block's other replicas, and total is its final replica count.
 func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
-	c, b := r.s.Cluster, r.b
+	cluster, b := r.s.Cluster, r.b
 	_, types := MatchStorageTypes(b.Policy, total, kept)
+	types = slices.Compact(append(types, StoragePolicy(b.Policy).ReplicationFallback...))
+
 	wait := WaitNoTarget
-	for _, t := range slices.Compact(append(types, StoragePolicy(b.Policy).ReplicationFallback...)) {
+	for _, storageType := range types {
 		var best *Volume
 		var bestCost targetCost
-		start := r.rng.IntN(max(1, len(c.Nodes)))
-		for i, probes := 0, 0; i < len(c.Nodes) && probes < maxTargetProbes; i++ {
-			n := c.Nodes[(start+i)%len(c.Nodes)]
-			isOnNode := func(v *Volume) bool { return v.Node == n }
-			if !r.isEligibleTarget(n) || b.HasReplicaOn(n) || slices.ContainsFunc(kept, isOnNode) {
+		start := r.rng.IntN(max(1, len(cluster.Nodes)))
+		for i, probes := 0, 0; i < len(cluster.Nodes) && probes < maxTargetProbes; i++ {
+			node := cluster.Nodes[(start+i)%len(cluster.Nodes)]
+			isOnNode := func(v *Volume) bool { return v.Node == node }
+			if !r.isEligibleTarget(node) || b.HasReplicaOn(node) || slices.ContainsFunc(kept, isOnNode) {
 				continue
 			}
 
-			v := c.ChooseVolume(n, t, b.Length, r.rng.Uint64())
+			volume := cluster.ChooseVolume(node, storageType, b.Length, r.rng.Uint64())
 			switch {
-			case v == nil:
-			case n.Reporting: // until its block report arrives, n may have an unknown replica
+			case volume == nil:
+			case node.Reporting: // until its block report arrives, node may have an unknown replica
 				wait = WaitBlockReport
-			case !b.Readable && !c.HasFreeStream(n, c.MaxStreamsHard):
+			case !b.Readable && !cluster.HasFreeStream(node, cluster.MaxStreamsHard):
 				wait = WaitStreamLimit
 			default:
 				// Keep looking as long as the block would stay on a single rack.
-				hasEnoughRacks := len(c.Racks) < 2 || countVolumesOnRack(kept, n.Rack) < len(kept)
+				hasEnoughRacks := len(cluster.Racks) < 2 || countVolumesOnRack(kept, node.Rack) < len(kept)
 				if len(kept) == 0 || hasEnoughRacks {
 					probes++
 				}
-				cost := r.costOfTarget(v, kept)
+				cost := r.costOfTarget(volume, kept)
 				if best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
-					best, bestCost = v, cost
+					best = volume
+					bestCost = cost
 				}
 			}
 		}
@@ -168,8 +172,9 @@ func (r *repair) isEligibleTarget(n *Node) bool {
 		return countVolumesOnRack(b.LiveVolumes(), n.Rack) == 0
 	}
 
-	here := b.Home.Node.Rack
-	return n.Rack != here && s.countOtherBlocksOnRack(b, n.Rack) < max(1, s.countOtherBlocksOnRack(b, here))
+	ownRack := b.Home.Node.Rack
+	return n.Rack != ownRack &&
+		s.countOtherBlocksOnRack(b, n.Rack) < max(1, s.countOtherBlocksOnRack(b, ownRack))
 }
 
 // isNodeUsedByStripe reports whether DataNode n is assigned to a block of the stripe, or is
@@ -218,25 +223,26 @@ func (r *repair) planReplacingBadReplica() WaitReason {
 	wait := WaitNoTarget
 	var obstacles []*Volume
 	for _, replica := range b.Replicas {
-		n := replica.Node
+		node := replica.Node
 		switch {
-		case replica.State == Unfinished && n.InService():
+		case replica.State == Unfinished && node.InService():
 			wait = WaitPipeline
-		case !r.isEligibleTarget(n):
-		case replica.State == Deleting, replica.State == Invalidated, slices.Contains(r.plan.Delete, replica.Volume):
+		case !r.isEligibleTarget(node):
+		case replica.State == Deleting, replica.State == Invalidated,
+			slices.Contains(r.plan.Delete, replica.Volume):
 			wait = WaitDeletion
 		case replica.State != Corrupt:
 		case replica.Stale && isLostDataBlock && !r.mayShareNode:
 			// Shrinking the group is safer: the data is reconstructed before anything is deleted.
-		case b.Readable || replica.Stale || n.IsHadoop:
-			// The corrupt replica must be deleted before n can get a new one.
+		case b.Readable || replica.Stale || node.IsHadoop:
+			// The corrupt replica must be deleted before its DataNode can get a new one.
 			if !r.opts.NoDeletion && r.s.CheckDeletion(b, replica) != Unsafe {
 				obstacles = append(obstacles, replica.Volume)
 				wait = WaitDeletion
 			}
-		case c.ChooseVolume(n, replica.Report.Type, b.Length, 0) == nil:
+		case c.ChooseVolume(node, replica.Report.Type, b.Length, 0) == nil:
 			// Skip a full DataNode. Its corrupt replica must stay until the new one is complete.
-		case !c.HasFreeStream(n, c.MaxStreamsHard):
+		case !c.HasFreeStream(node, c.MaxStreamsHard):
 			wait = WaitStreamLimit
 		default:
 			r.plan.Targets = []*Volume{replica.Volume}
@@ -275,23 +281,24 @@ func (s *Stripe) ChooseSource(b *Block, priority int, failures FailedRepairs, ra
 	var best []*Node
 	var bestCost [3]int
 	for _, r := range b.Replicas {
-		n := r.Node
-		if !r.State.IsReadable() || !c.HasFreeStream(n, limit) {
+		node := r.Node
+		if !r.State.IsReadable() || !c.HasFreeStream(node, limit) {
 			continue
 		}
 		if hasPromisingSource && !isPromising(r.Volume) {
 			continue
 		}
 
-		cost := [3]int{c.rankForRepair(r.Volume, failures), failures.ByNode[n]}
-		if n.Admin != dfs.AdminDecommissioning && n.Admin != dfs.AdminEnteringMaintenance {
+		cost := [3]int{c.rankForRepair(r.Volume, failures), failures.ByNode[node]}
+		if node.Admin != dfs.AdminDecommissioning && node.Admin != dfs.AdminEnteringMaintenance {
 			cost[2] = 1
 		}
 		if best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
-			best, bestCost = nil, cost
+			best = nil
+			bestCost = cost
 		}
 		if cost == bestCost {
-			best = append(best, n)
+			best = append(best, node)
 		}
 	}
 

@@ -201,6 +201,7 @@ func (s *Stripe) Analyze() {
 			s.Lost++
 		}
 	}
+
 	// Assign DataNodes first to the blocks that are neither deleted nor leaving the parity group.
 	for _, departing := range [...]bool{false, true} {
 		for i := range s.Blocks {
@@ -211,6 +212,7 @@ func (s *Stripe) Analyze() {
 			}
 		}
 	}
+
 	if s.Tolerance() > 0 {
 		s.moveHomesOffCrowdedRacks()
 	}
@@ -226,6 +228,7 @@ func (s *Stripe) isStuckAtTolerance() bool {
 	if s.EC == nil {
 		return false // a parity group that has no spare DataNode shrinks
 	}
+
 	// A block that is on its way, or on a DataNode that an administrator has taken out of service,
 	// is no reason to copy all the others.
 	lacksNode := func(b *Block) bool {
@@ -235,6 +238,8 @@ func (s *Stripe) isStuckAtTolerance() bool {
 	if s.CountBlocks(lacksNode) < s.Tolerance() {
 		return false
 	}
+
+	// The stripe is stuck unless a spare DataNode has space for such a block.
 	b := s.FindBlock(lacksNode)
 	policy := StoragePolicy(b.Policy)
 	types := slices.Concat(policy.Creation[:1], policy.ReplicationFallback)
@@ -274,6 +279,7 @@ func (s *Stripe) assignDistinctNodeToBlock(b *Block, visited *[]*Node) bool {
 			return cmp.Compare(s.deletionScore(b, x, nil, nil), s.deletionScore(b, y, nil, nil))
 		})
 	}
+
 	for _, r := range replicas {
 		if r.State != Live || slices.Contains(*visited, r.Node) {
 			continue
@@ -296,42 +302,61 @@ func (s *Stripe) assignDistinctNodeToBlock(b *Block, visited *[]*Node) bool {
 // All readable blocks are listed, so that a DataNode can tolerate a failed source and verify the
 // result. Internal blocks that are on no healthy volume come last.
 func (s *Stripe) ReconstructCommand(b *Block) protocol.Command {
-	c := protocol.Command{Kind: protocol.CmdReconstruct, Block: b.Block, NewLength: -1, Stripe: s.EC}
+	cmd := protocol.Command{Kind: protocol.CmdReconstruct, Block: b.Block, NewLength: -1, Stripe: s.EC}
 	isHealthy := func(v *Volume) bool { return s.Cluster.VolumeHealth(v) == Healthy }
-	var last []protocol.BlockSource
+	var lastSources []protocol.BlockSource
+
 	for i := range s.Blocks {
 		other := &s.Blocks[i]
 		sum := s.LoggedChecksums(other)
-		source := protocol.BlockSource{Block: other.Block, CRC: sum.CRC, HasCRC: sum.HasCRC, Digest: sum.Digest}
+		source := protocol.BlockSource{
+			Block:  other.Block,
+			CRC:    sum.CRC,
+			HasCRC: sum.HasCRC,
+			Digest: sum.Digest,
+		}
 		source.Targets = ReadableLocations(other.Replicas, func(v *Volume) bool { return v == other.Home })
 		switch {
 		case other == b:
-			c.Sum = sum
+			cmd.Sum = sum
 		case !other.Readable:
 		case s.EC != nil && !other.IsReadableFrom(isHealthy):
-			last = append(last, source)
+			lastSources = append(lastSources, source)
 		default:
-			c.Sources = append(c.Sources, source)
+			cmd.Sources = append(cmd.Sources, source)
 		}
 	}
-	c.Sources = append(c.Sources, last...)
-	return c
+
+	cmd.Sources = append(cmd.Sources, lastSources...)
+	return cmd
 }
 
 // LoggedChecksums returns the checksums that the edit log records for a block of a parity group,
 // and the zero value for any other block.
 func (s *Stripe) LoggedChecksums(b *Block) protocol.BlockSum {
-	g := s.Parity
-	if g == nil {
+	group := s.Parity
+	if group == nil {
 		return protocol.BlockSum{}
 	}
-	p := protocol.ParityMember{CRC: g.CRC, Checksum: dfs.ChecksumCRC32C, BytesPer: 512, Digest: g.Digest}
-	for _, member := range g.Members {
+
+	logged := protocol.ParityMember{
+		CRC:      group.CRC,
+		Checksum: dfs.ChecksumCRC32C,
+		BytesPer: 512,
+		Digest:   group.Digest,
+	}
+	for _, member := range group.Members {
 		if member.Block.ID == b.ID {
-			p = member
+			logged = member
 		}
 	}
-	return protocol.BlockSum{Checksum: p.Checksum, BytesPer: p.BytesPer, CRC: p.CRC, HasCRC: true, Digest: p.Digest}
+	return protocol.BlockSum{
+		Checksum: logged.Checksum,
+		BytesPer: logged.BytesPer,
+		CRC:      logged.CRC,
+		HasCRC:   true,
+		Digest:   logged.Digest,
+	}
 }
 
 // ReadableLocations returns the locations of the readable replicas, the preferred ones first.
