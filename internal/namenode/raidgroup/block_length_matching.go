@@ -11,33 +11,37 @@ import "redoubt/dfs"
 const maxLengthProbes = 32
 
 // longestQueuedBlockLength returns the length of the longest block waiting for a parity group. It
-// examines only the first maxLengthProbes blocks of each queue in list.
-func (g *Groups) longestQueuedBlockLength(list []*ungroupedBlockBucket) (longest int64) {
-	for _, b := range list {
-		for i := range min(b.ids.Len(), maxLengthProbes) {
-			if f, ok := g.log.Block(b.ids.At(i)); ok {
-				longest = max(longest, f.Length)
+// examines only the first maxLengthProbes blocks of each bucket.
+func (g *Groups) longestQueuedBlockLength(buckets []*ungroupedBlockBucket) (longest int64) {
+	for _, bucket := range buckets {
+		for i := range min(bucket.ids.Len(), maxLengthProbes) {
+			if meta, ok := g.log.Block(bucket.ids.At(i)); ok {
+				longest = max(longest, meta.Length)
 			}
 		}
 	}
 	return longest
 }
 
-// moveClosestLengthBlockFirst finds the block in b, a queue of blocks waiting for a parity group,
-// whose length is closest to the given one, and moves it to the front.
-func (g *Groups) moveClosestLengthBlockFirst(b *ungroupedBlockBucket, length int64) {
-	best, at := int64(-1), 0
-	for i := range min(b.ids.Len(), maxLengthProbes) {
-		f, ok := g.log.Block(b.ids.At(i))
+// moveClosestLengthBlockFirst finds the block in bucket whose length is closest to the given one,
+// and moves it to the front.
+func (g *Groups) moveClosestLengthBlockFirst(bucket *ungroupedBlockBucket, length int64) {
+	bestDistance := int64(-1)
+	bestIndex := 0
+	for i := range min(bucket.ids.Len(), maxLengthProbes) {
+		meta, ok := g.log.Block(bucket.ids.At(i))
 		if !ok {
 			continue
 		}
-		if d := max(f.Length-length, length-f.Length); best < 0 || d < best {
-			best, at = d, i
+		distance := max(meta.Length-length, length-meta.Length)
+		if bestDistance < 0 || distance < bestDistance {
+			bestDistance = distance
+			bestIndex = i
 		}
 	}
-	for range at {
-		b.ids.Push(b.ids.Pop())
+
+	for range bestIndex {
+		bucket.ids.Push(bucket.ids.Pop())
 	}
 }
 
@@ -53,9 +57,9 @@ func haveSimilarBlockLengths(blocks []dfs.Block) bool {
 	return 10*longest*int64(len(blocks)) <= 11*sum
 }
 
-func toDFSBlocks(list []selectedBlock) (blocks []dfs.Block) {
-	for _, p := range list {
-		blocks = append(blocks, p.block)
+func toDFSBlocks(selected []selectedBlock) (blocks []dfs.Block) {
+	for _, b := range selected {
+		blocks = append(blocks, b.block)
 	}
 	return blocks
 }

@@ -20,8 +20,9 @@ import (
 // verifiesReplicaOnNode reports whether n's replica of a data block is among the inputs of this
 // parity computation, which verifies the contents of its inputs.
 func (e *encodeTask) verifiesReplicaOnNode(id dfs.BlockID, n *planner.Node) bool {
-	return slices.ContainsFunc(e.sources, func(s protocol.BlockSource) bool {
-		return s.Block.ID == id && slices.ContainsFunc(s.Targets, func(t protocol.Target) bool { return t.Node.UUID == n.ID.UUID })
+	isOnNode := func(t protocol.Target) bool { return t.Node.UUID == n.ID.UUID }
+	return slices.ContainsFunc(e.sources, func(source protocol.BlockSource) bool {
+		return source.Block.ID == id && slices.ContainsFunc(source.Targets, isOnNode)
 	})
 }
 
@@ -29,15 +30,16 @@ func (g *Groups) markComparedReplicasVerified(task *encodeTask, group *protocol.
 	if group.Digest.IsZero() {
 		return
 	}
-	for _, s := range task.sources {
+
+	for _, source := range task.sources {
 		// Skip blocks that were already in the parity group; the encoding compared only the
 		// replicas of new ones.
-		if s.HasCRC {
+		if source.HasCRC {
 			continue
 		}
-		delete(g.digestVerified, s.Block.ID)
-		for _, t := range s.Targets {
-			g.MarkDigestVerified(s.Block.ID, t.Node.UUID)
+		delete(g.digestVerified, source.Block.ID)
+		for _, target := range source.Targets {
+			g.MarkDigestVerified(source.Block.ID, target.Node.UUID)
 		}
 	}
 }
@@ -56,12 +58,15 @@ func (g *Groups) MarkDigestVerified(id dfs.BlockID, nodeUUID string) {
 // block's content hash, because a read of part of a block cannot check the hash itself. If none of
 // a block's replicas is verified, only the one that the NameNode has known longest is used. That
 // must not be a spare on the DataNode of the block to read, which has presumably failed.
-func dropUnverifiedReadSources(s *planner.Stripe, lost *planner.Block) {
+func dropUnverifiedReadSources(stripe *planner.Stripe, lost *planner.Block) {
+	isUnreadable := func(r planner.Replica) bool { return !r.State.IsReadable() }
+	isUnverified := func(r planner.Replica) bool { return r.DigestUnverified }
 	isElsewhere := func(r planner.Replica) bool { return lost.Home == nil || r.Node != lost.Home.Node }
-	for i := range s.Blocks {
-		b := &s.Blocks[i]
-		readable := slices.DeleteFunc(b.Replicas, func(r planner.Replica) bool { return !r.State.IsReadable() })
-		b.Replicas = slices.DeleteFunc(slices.Clone(readable), func(r planner.Replica) bool { return r.DigestUnverified })
+
+	for i := range stripe.Blocks {
+		b := &stripe.Blocks[i]
+		readable := slices.DeleteFunc(b.Replicas, isUnreadable)
+		b.Replicas = slices.DeleteFunc(slices.Clone(readable), isUnverified)
 		if len(b.Replicas) == 0 {
 			readable = readable[max(0, slices.IndexFunc(readable, isElsewhere)):]
 			b.Replicas = readable[:min(1, len(readable))]

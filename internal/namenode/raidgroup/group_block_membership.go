@@ -18,43 +18,46 @@ const (
 // deleted or must leave it. If all its blocks are on separate DataNodes again, or if it must be kept
 // for a lost block, it cancels removals that were due to a shortage of DataNodes. Call it after each
 // check of the group's redundancy.
-func (g *Groups) QueueChangeIfNeeded(s *planner.Stripe) {
+func (g *Groups) QueueChangeIfNeeded(stripe *planner.Stripe) {
 	var evicted []dfs.BlockID
-	for _, b := range s.Blocks[1:] {
+	for _, b := range stripe.Blocks[1:] {
 		if b.CountReadable() < 2 {
 			delete(g.digestVerified, b.ID)
 		}
-		if !b.IsDeleted() && g.leavers[b.ID] == leavesForLackOfNodes && dfs.ParityGroupSize(b.Policy) > 0 {
+		isEvicted := !b.IsDeleted() && g.leavers[b.ID] == leavesForLackOfNodes
+		if isEvicted && dfs.ParityGroupSize(b.Policy) > 0 {
 			evicted = append(evicted, b.ID)
 		}
 	}
-	g.regrouper.trackGroup(s.Parity, g.cluster.Now)
-	parity := s.Parity.Parity.ID
-	living, stay, departed := countDataBlocks(s)
+
+	g.regrouper.trackGroup(stripe.Parity, g.cluster.Now)
+
+	parity := stripe.Parity.Parity.ID
+	living, stay, departed := countDataBlocks(stripe)
 	switch {
 	case g.IsChanging(parity):
-	case len(evicted) > 0 && (stay+len(evicted) > 1 && s.IsHealthy() || awaitsLostBlock(s)):
+	case len(evicted) > 0 && (stay+len(evicted) > 1 && stripe.IsHealthy() || awaitsLostBlock(stripe)):
 		for _, id := range evicted {
 			delete(g.leavers, id)
 		}
 		g.replicas.QueueGroupCheck(parity)
 	case departed > 0 || stay < living || living < 2:
 		g.queueGroupChange(parity)
-	case living < s.Parity.Data:
-		g.trackPartialGroup(s)
+	case living < stripe.Parity.Data:
+		g.trackPartialGroup(stripe)
 	}
 }
 
 // ShrinkGroup makes the data block b leave its parity group, because no spare DataNode can hold it.
 // If b is the parity block, all data blocks leave. They become replicated blocks.
-func (g *Groups) ShrinkGroup(s *planner.Stripe, b *planner.Block) {
-	for _, other := range s.Blocks[1:] {
+func (g *Groups) ShrinkGroup(stripe *planner.Stripe, b *planner.Block) {
+	for _, other := range stripe.Blocks[1:] {
 		if !other.IsDeleted() && (other.ID == b.ID || b.Kind == protocol.BlockOfParity) {
 			g.evictBlockFromGroup(other.ID)
 		}
 	}
-	g.queueGroupChange(s.Parity.Parity.ID)
-	g.replicas.QueueGroupCheck(s.Parity.Parity.ID)
+	g.queueGroupChange(stripe.Parity.Parity.ID)
+	g.replicas.QueueGroupCheck(stripe.Parity.Parity.ID)
 }
 
 // mustLeaveGroup reports whether a block must be removed from its parity group.

@@ -73,66 +73,74 @@ const maxGroupsAwaitingLengthMatch = 16
 // PlanGroupChanges returns up to limit plans to create, replace or dissolve parity groups, most
 // urgent first. It cancels the previous call's unexecuted plans, so there must be only one caller.
 func (g *Groups) PlanGroupChanges(limit int) []Plan {
-	for _, p := range g.planned {
-		g.abandonGroupChangePlan(p)
+	for _, issued := range g.planned {
+		g.abandonGroupChangePlan(issued)
 	}
 	g.planned = nil
+
 	for n := min(g.changes.order.Len(), changeBudget); n > 0 && len(g.planned) < limit; n-- {
 		id := g.changes.order.Pop()
-		c := g.changes.byParity[id]
-		if c == nil {
+		change := g.changes.byParity[id]
+		if change == nil {
 			continue
 		}
-		if c.busy || g.planPendingGroupChange(c) {
+		if change.busy || g.planPendingGroupChange(change) {
 			g.changes.order.Push(id)
 		} else {
 			delete(g.changes.byParity, id)
 		}
 	}
+
 	if limit > 0 {
 		g.planNewGroups(limit)
 	}
-	var list []Plan
-	for _, p := range g.planned {
-		list = append(list, p.plan)
+
+	var plans []Plan
+	for _, issued := range g.planned {
+		plans = append(plans, issued.plan)
 	}
-	return list
+	return plans
 }
 
 // queueGroupChange queues a parity group to be re-encoded or dissolved, unless it is queued
 // already, and returns its queue entry.
 func (g *Groups) queueGroupChange(parity dfs.BlockID) *pendingChange {
-	c := g.changes.byParity[parity]
-	if c == nil {
-		c = &pendingChange{parity: parity, since: g.cluster.Now}
-		g.changes.byParity[parity] = c
+	change := g.changes.byParity[parity]
+	if change == nil {
+		change = &pendingChange{parity: parity, since: g.cluster.Now}
+		g.changes.byParity[parity] = change
 		order := &g.changes.order
 		order.Push(parity)
+
+		// Check two old entries for each new one, so that the queue stays bounded on a standby.
 		for n := 0; n < 2 && order.Len() > bucketPruneThreshold; n++ {
 			if old := order.Pop(); g.changes.byParity[old] != nil {
 				order.Push(old)
 			}
 		}
 	}
-	return c
+	return change
 }
 
 // recordPlannedGroupChange adds a plan to the result of the current PlanGroupChanges call.
-func (g *Groups) recordPlannedGroupChange(p Plan, parityNode *planner.Node) {
+func (g *Groups) recordPlannedGroupChange(plan Plan, parityNode *planner.Node) {
 	if parityNode != nil {
-		p.Host = parityNode.ID.UUID
+		plan.Host = parityNode.ID.UUID
 	}
-	if p.Replaces != 0 {
-		c := g.queueGroupChange(p.Replaces)
-		c.busy, c.dropped = true, nil
-		group, _ := g.log.Group(p.Replaces)
+
+	if plan.Replaces != 0 {
+		change := g.queueGroupChange(plan.Replaces)
+		change.busy = true
+		change.dropped = nil
+		group, _ := g.log.Group(plan.Replaces)
 		for _, old := range group.Members {
-			if !old.Departed && !slices.Contains(p.Members, old.Block) {
-				c.dropped = append(c.dropped, old.Block.ID)
+			if !old.Departed && !slices.Contains(plan.Members, old.Block) {
+				change.dropped = append(change.dropped, old.Block.ID)
 			}
 		}
 	}
-	g.planned = append(g.planned, &issuedPlan{p, parityNode})
+
+	g.planned = append(g.planned, &issuedPlan{plan, parityNode})
 }
 
 // IsChanging reports whether a parity group is being re-encoded or dissolved.
@@ -148,11 +156,11 @@ func (g *Groups) isBeingDroppedFromGroup(id, parity dfs.BlockID) bool {
 
 // abandonGroupChangePlan cancels a plan. The parity group that it was to replace can be planned
 // again, and its ungrouped blocks go back to waiting for a group.
-func (g *Groups) abandonGroupChangePlan(p *issuedPlan) {
-	if c := g.changes.byParity[p.plan.Replaces]; c != nil {
-		c.busy = false
+func (g *Groups) abandonGroupChangePlan(issued *issuedPlan) {
+	if change := g.changes.byParity[issued.plan.Replaces]; change != nil {
+		change.busy = false
 	}
-	for _, b := range p.plan.Members {
+	for _, b := range issued.plan.Members {
 		g.requeueBlockForGrouping(b.ID)
 	}
 }
@@ -167,110 +175,133 @@ func (g *Groups) abandonGroupChangePlan(p *issuedPlan) {
 //	there is no space for that    replace, to free the deleted blocks, even if only one stays
 //	an encoding has failed        wait before the next
 //	a block lacks its own node    wait: it is being copied or reconstructed
-func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
-	s := g.LoadStripe(c.parity)
-	if s == nil {
+func (g *Groups) planPendingGroupChange(change *pendingChange) bool {
+	stripe := g.LoadStripe(change.parity)
+	if stripe == nil {
 		return false
 	}
-	living, stay, departed := countDataBlocks(s)
+
+	living, stay, departed := countDataBlocks(stripe)
 	if living >= 2 && stay == living && departed == 0 {
-		if living < s.Parity.Data {
-			g.trackPartialGroup(s)
+		if living < stripe.Parity.Data {
+			g.trackPartialGroup(stripe)
 		}
 		return false
 	}
-	if awaitsLostBlock(s) {
+	if awaitsLostBlock(stripe) {
 		return false // the group is queued again when a block returns or is deleted
 	}
+
 	// Until it is re-encoded without a lost deleted block, the group tolerates no failure.
-	urgent := s.FindBlock(func(b *planner.Block) bool { return b.IsDeleted() && !b.Readable }) != nil
-	host := s.Blocks[0].Home
-	if stay < 2 || !s.IsRecoverable() || urgent && g.isEncodingBackingOff(c, host) {
-		g.planGroupDissolution(s)
-		if departed == 0 || !s.IsRecoverable() || !g.lacksSpaceToUngroup(s) {
+	isUrgent := stripe.FindBlock(func(b *planner.Block) bool { return b.IsDeleted() && !b.Readable }) != nil
+	parityVolume := stripe.Blocks[0].Home
+	if stay < 2 || !stripe.IsRecoverable() || isUrgent && g.isEncodingBackingOff(change, parityVolume) {
+		g.planGroupDissolution(stripe)
+		if departed == 0 || !stripe.IsRecoverable() || !g.lacksSpaceToUngroup(stripe) {
 			return true
 		}
 	}
-	if g.cluster.Now.Before(c.retry.notBefore) {
+	if g.cluster.Now.Before(change.retry.notBefore) {
 		return true
 	}
+
 	var members []dfs.Block
-	var taken []*planner.Node
-	left := 0
-	for i := 1; i < len(s.Blocks); i++ {
-		b := &s.Blocks[i]
+	var usedNodes []*planner.Node
+	numLeft := 0
+	for i := 1; i < len(stripe.Blocks); i++ {
+		b := &stripe.Blocks[i]
 		switch {
 		case b.IsDeleted():
 			continue
 		case b.Leaving && g.hasEnoughReplicasToUngroup(b):
-			left++
+			numLeft++
 			continue
 		}
 		if b.Home == nil {
 			return true // the block is being moved or reconstructed
 		}
-		members = append(members, s.Blocks[i].Block)
-		taken = append(taken, b.Home.Node)
+		members = append(members, b.Block)
+		usedNodes = append(usedNodes, b.Home.Node)
 	}
-	if left == 0 && (departed == 0 || !urgent && g.cluster.Now.Sub(c.since) < g.cfg.Idle) {
+
+	if numLeft == 0 && (departed == 0 || !isUrgent && g.cluster.Now.Sub(change.since) < g.cfg.Idle) {
 		return true
 	}
-	if host == nil {
+	if parityVolume == nil {
 		return true
 	}
-	parityNode := host.Node
-	if c.retry.delay > 0 && !g.hasFreeSpace(parityNode, s.Blocks[0].Length) { // its reserve may be gone
-		parityNode = cmp.Or(g.findOtherParityNode(&s.Blocks[0], taken), parityNode)
+
+	// If an encoding has failed, the reserve of the parity node may be gone.
+	parityNode := parityVolume.Node
+	if change.retry.delay > 0 && !g.hasFreeSpace(parityNode, stripe.Blocks[0].Length) {
+		parityNode = cmp.Or(g.findOtherParityNode(&stripe.Blocks[0], usedNodes), parityNode)
 	}
 	if g.canEncodeParityOnNode(parityNode) {
-		g.planReplacementGroup(s, parityNode, members, append(taken, parityNode))
+		g.planReplacementGroup(stripe, parityNode, members, append(usedNodes, parityNode))
 	}
 	return true
 }
 
 // awaitsLostBlock reports whether a group is unrecoverable, but must be kept because a lost block
 // belongs to a file. The file may exist only in a snapshot or a restore point.
-func awaitsLostBlock(s *planner.Stripe) bool {
+func awaitsLostBlock(stripe *planner.Stripe) bool {
 	isLostBlockOfFile := func(b *planner.Block) bool { return !b.Readable && b.Kind == protocol.BlockOfFile }
-	return !s.IsRecoverable() && s.FindBlock(isLostBlockOfFile) != nil
+	return !stripe.IsRecoverable() && stripe.FindBlock(isLostBlockOfFile) != nil
 }
 
 // isEncodingBackingOff reports whether a change must wait because an encoding has failed, either its
 // own or another one on the DataNode that stores the parity. parity may be nil.
-func (g *Groups) isEncodingBackingOff(c *pendingChange, parity *planner.Volume) bool {
+func (g *Groups) isEncodingBackingOff(change *pendingChange, parity *planner.Volume) bool {
 	now := g.cluster.Now
-	return now.Before(c.retry.notBefore) || parity != nil && now.Before(g.nodes.stateOf(parity.Node).retry.notBefore)
+	if now.Before(change.retry.notBefore) {
+		return true
+	}
+	return parity != nil && now.Before(g.nodes.stateOf(parity.Node).retry.notBefore)
 }
 
 // canEncodeParityOnNode reports whether a DataNode can take another parity encoding task.
 func (g *Groups) canEncodeParityOnNode(n *planner.Node) bool {
-	planned := 0
-	for _, p := range g.planned {
-		if p.host == n && !p.plan.Dissolve {
-			planned++
+	numPlanned := 0
+	for _, issued := range g.planned {
+		if issued.host == n && !issued.plan.Dissolve {
+			numPlanned++
 		}
 	}
-	return n.InService() && !g.cluster.IsUnreachable(n) && g.nodes.stateOf(n).encodings+planned < g.cfg.Streams &&
-		!g.cluster.Now.Before(g.nodes.stateOf(n).retry.notBefore) && !g.isReserveBusy(n)
+
+	if !n.InService() || g.cluster.IsUnreachable(n) {
+		return false
+	}
+	state := g.nodes.stateOf(n)
+	hasFreeStream := state.encodings+numPlanned < g.cfg.Streams
+	isBackingOff := g.cluster.Now.Before(state.retry.notBefore)
+	return hasFreeStream && !isBackingOff && !g.isReserveBusy(n)
 }
 
 // planReplacementGroup plans a parity group to replace an existing one, with its parity on
 // parityNode. It consists of the data blocks that stay and any ungrouped blocks that fit.
-func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Node, dataBlocks []dfs.Block, usedNodes []*planner.Node) {
-	k := s.Parity.Data
-	if q := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k); q != nil && len(dataBlocks) < k {
-		got := g.dequeueBlocksForGroup(
-			parityNode,
-			q,
-			blockSelectionCriteria{usedNodes: usedNodes, minCount: 1, wantCount: k - len(dataBlocks), groupSize: k + 1, targetLength: s.Parity.Parity.Length},
-		)
-		if all := slices.Concat(dataBlocks, toDFSBlocks(got)); haveSimilarBlockLengths(all) || g.hasOnlyFewCandidates(len(got)) {
+func (g *Groups) planReplacementGroup(
+	stripe *planner.Stripe, parityNode *planner.Node, dataBlocks []dfs.Block, usedNodes []*planner.Node,
+) {
+	k := stripe.Parity.Data
+	queue := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k)
+	if queue != nil && len(dataBlocks) < k {
+		selected := g.dequeueBlocksForGroup(parityNode, queue, blockSelectionCriteria{
+			usedNodes:    usedNodes,
+			minCount:     1,
+			wantCount:    k - len(dataBlocks),
+			groupSize:    k + 1,
+			targetLength: stripe.Parity.Parity.Length,
+		})
+		all := slices.Concat(dataBlocks, toDFSBlocks(selected))
+		if haveSimilarBlockLengths(all) || g.hasOnlyFewCandidates(len(selected)) {
 			dataBlocks = all
 		} else {
-			q.requeueUngroupedBlocks(got)
+			queue.requeueUngroupedBlocks(selected)
 		}
 	}
-	g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Members: dataBlocks, Data: k}, parityNode)
+
+	plan := Plan{Replaces: stripe.Parity.Parity.ID, Members: dataBlocks, Data: k}
+	g.recordPlannedGroupChange(plan, parityNode)
 }
 
 // hasEnoughReplicasToUngroup reports whether a block has enough replicas to do without its parity
@@ -285,10 +316,10 @@ func (g *Groups) hasEnoughReplicasToUngroup(b *planner.Block) bool {
 
 // planGroupDissolution plans to dissolve a parity group, once its remaining data blocks have been
 // re-replicated.
-func (g *Groups) planGroupDissolution(s *planner.Stripe) {
+func (g *Groups) planGroupDissolution(stripe *planner.Stripe) {
 	ready := true
-	for i := 1; i < len(s.Blocks); i++ {
-		b := &s.Blocks[i]
+	for i := 1; i < len(stripe.Blocks); i++ {
+		b := &stripe.Blocks[i]
 		if b.IsDeleted() {
 			continue
 		}
@@ -297,54 +328,69 @@ func (g *Groups) planGroupDissolution(s *planner.Stripe) {
 			g.replicas.EvaluateRedundancy(b.ID)
 			ready = false
 		}
-		ready = ready && g.hasEnoughReplicasToUngroup(b) && (b.Count(planner.Live) > 1 || b.Replication == 1)
+		isReplicated := b.Count(planner.Live) > 1 || b.Replication == 1
+		ready = ready && g.hasEnoughReplicasToUngroup(b) && isReplicated
 	}
+
 	if ready {
-		g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Data: s.Parity.Data, Dissolve: true}, nil)
+		plan := Plan{Replaces: stripe.Parity.Parity.ID, Data: stripe.Parity.Data, Dissolve: true}
+		g.recordPlannedGroupChange(plan, nil)
 	}
 }
 
 // planNewGroups plans groups for the candidates, first on their parity nodes and then across the
 // cluster. It then looks for existing groups that are worth forming again.
 func (g *Groups) planNewGroups(limit int) {
-	capable, pooled := g.ParityCapableNodeCount(), len(g.pool.blocks)
+	numCapableNodes := g.ParityCapableNodeCount()
+	pooledBefore := len(g.pool.blocks)
 	isDue := g.pool.isDue(g.cluster.Now, g.cfg.Idle)
-	g.planGroupsFromQueuedBlocks(limit, capable, isDue)
+	g.planGroupsFromQueuedBlocks(limit, numCapableNodes, isDue)
 	g.trackRegrouping()
+
 	// The pool waits for the blocks that are on their way, since any may be the best match. It
 	// cannot wait for writers, who may never pause.
-	isGrowing := len(g.pool.blocks) > pooled && g.pool.isIdle(g.cluster.Now, g.cfg.Idle) ||
+	isGrowing := len(g.pool.blocks) > pooledBefore && g.pool.isIdle(g.cluster.Now, g.cfg.Idle) ||
 		len(g.regrouper.dissolving) > 0
 	if g.pool.isFull() || isDue && !isGrowing {
-		g.planGroupsFromPool(limit, capable)
+		g.planGroupsFromPool(limit, numCapableNodes)
 	}
-	g.startRegroupingIfDue(capable)
+
+	g.startRegroupingIfDue(numCapableNodes)
 }
 
 // planGroupsFromQueuedBlocks assigns the blocks that are waiting for a parity group to new groups,
 // or to existing ones that are not full.
-func (g *Groups) planGroupsFromQueuedBlocks(limit, capable int, isDue bool) {
-	for n, budget := len(g.parityNodes.list), queueBudget; n > 0 && budget > 0 && len(g.planned) < limit; n-- {
-		if g.parityNodes.next >= len(g.parityNodes.list) {
-			g.parityNodes.next = 0
+func (g *Groups) planGroupsFromQueuedBlocks(limit, numCapableNodes int, isDue bool) {
+	nodes := &g.parityNodes
+	budget := queueBudget
+	for n := len(nodes.list); n > 0 && budget > 0 && len(g.planned) < limit; n-- {
+		if nodes.next >= len(nodes.list) {
+			nodes.next = 0
 		}
-		h := g.parityNodes.list[g.parityNodes.next]
-		if !h.InService() {
-			g.StopGroupingOnNode(h)
+		parityNode := nodes.list[nodes.next]
+		if !parityNode.InService() {
+			g.StopGroupingOnNode(parityNode)
 		}
-		if len(g.nodes.stateOf(h).queues) == 0 && len(g.nodes.stateOf(h).partialGroups) == 0 {
-			g.nodes.stateOf(h).listed = false
-			g.parityNodes.list[g.parityNodes.next] = g.parityNodes.list[len(g.parityNodes.list)-1]
-			g.parityNodes.list = g.parityNodes.list[:len(g.parityNodes.list)-1]
+
+		// Drop a DataNode that has no work from the list. The last one takes its place.
+		state := g.nodes.stateOf(parityNode)
+		if len(state.queues) == 0 && len(state.partialGroups) == 0 {
+			state.listed = false
+			nodes.list[nodes.next] = nodes.list[len(nodes.list)-1]
+			nodes.list = nodes.list[:len(nodes.list)-1]
 			continue
 		}
-		g.parityNodes.next++
-		for _, q := range slices.Clone(g.nodes.stateOf(h).queues) {
+		nodes.next++
+
+		for _, queue := range slices.Clone(state.queues) {
 			g.groupsExamined = 0
-			budget -= 1 + len(q.buckets)
-			g.pruneUngroupedBlockQueue(h, q)
-			for budget > 0 && len(g.planned) < limit && g.canEncodeParityOnNode(h) && g.planGroupOnParityNode(h, q, capable, isDue) {
-				budget -= q.k
+			budget -= 1 + len(queue.buckets)
+			g.pruneUngroupedBlockQueue(parityNode, queue)
+			for budget > 0 && len(g.planned) < limit && g.canEncodeParityOnNode(parityNode) {
+				if !g.planGroupOnParityNode(parityNode, queue, numCapableNodes, isDue) {
+					break
+				}
+				budget -= queue.k
 			}
 			budget -= g.groupsExamined * groupCostInQueues
 		}
@@ -354,49 +400,63 @@ func (g *Groups) planGroupsFromQueuedBlocks(limit, capable int, isDue bool) {
 // pruneUngroupedBlockQueue cleans up the queue of blocks whose parity parityNode is to compute. The
 // queue has one bucket per DataNode that will keep the data. Empty buckets are dropped, and the
 // blocks of out-of-service DataNodes are set aside to be queued again.
-func (g *Groups) pruneUngroupedBlockQueue(parityNode *planner.Node, q *ungroupedBlockQueue) {
-	q.buckets = slices.DeleteFunc(q.buckets, func(b *ungroupedBlockBucket) bool {
-		if !b.dataNode.InService() && b.ids.Len() > 0 {
-			g.setAsideBlocksForReassignment(q, b)
+func (g *Groups) pruneUngroupedBlockQueue(parityNode *planner.Node, queue *ungroupedBlockQueue) {
+	queue.buckets = slices.DeleteFunc(queue.buckets, func(bucket *ungroupedBlockBucket) bool {
+		if !bucket.dataNode.InService() && bucket.ids.Len() > 0 {
+			g.setAsideBlocksForReassignment(queue, bucket)
 		}
-		return b.ids.Len() == 0 && b.reserved == 0
+		return bucket.ids.Len() == 0 && bucket.reserved == 0
 	})
-	if len(q.buckets) == 0 && len(g.nodes.stateOf(parityNode).partialGroups) == 0 {
-		g.nodes.stateOf(parityNode).queues = slices.DeleteFunc(g.nodes.stateOf(parityNode).queues, func(o *ungroupedBlockQueue) bool { return o == q })
+
+	state := g.nodes.stateOf(parityNode)
+	if len(queue.buckets) == 0 && len(state.partialGroups) == 0 {
+		state.queues = slices.DeleteFunc(state.queues, func(q *ungroupedBlockQueue) bool { return q == queue })
 	}
 }
 
 // planGroupOnParityNode tries to plan one parity group, with its parity on parityNode, from the
 // blocks queued there. If the wait for better matches is over, it moves blocks that fit no group to
 // the candidate pool. It reports whether another call may make progress.
-func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *ungroupedBlockQueue, numCapableNodes int, isDue bool) bool {
-	waiting := q.total - q.reserved
-	full := min(q.k, numCapableNodes-1)
-	if full < 2 || waiting == 0 {
+func (g *Groups) planGroupOnParityNode(
+	parityNode *planner.Node, queue *ungroupedBlockQueue, numCapableNodes int, isDue bool,
+) bool {
+	waiting := queue.total - queue.reserved
+	fullGroupSize := min(queue.k, numCapableNodes-1)
+	if fullGroupSize < 2 || waiting == 0 {
 		return false
 	}
-	w := blockSelectionCriteria{usedNodes: []*planner.Node{parityNode}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
-	mustMoveOn := (isDue || waiting >= maxGroupsAwaitingLengthMatch*full) && !g.pool.isFull()
-	if got := g.dequeueBlocksForGroup(parityNode, q, w); got != nil {
-		switch blocks := toDFSBlocks(got); {
+
+	criteria := blockSelectionCriteria{
+		usedNodes:    []*planner.Node{parityNode},
+		minCount:     fullGroupSize,
+		wantCount:    fullGroupSize,
+		groupSize:    fullGroupSize + 1,
+		targetLength: -1,
+	}
+	mustMoveOn := (isDue || waiting >= maxGroupsAwaitingLengthMatch*fullGroupSize) && !g.pool.isFull()
+	if selected := g.dequeueBlocksForGroup(parityNode, queue, criteria); selected != nil {
+		switch blocks := toDFSBlocks(selected); {
 		case haveSimilarBlockLengths(blocks):
-			g.recordPlannedGroupChange(Plan{Members: blocks, Data: q.k}, parityNode)
+			g.recordPlannedGroupChange(Plan{Members: blocks, Data: queue.k}, parityNode)
 			return true
 		case mustMoveOn:
-			for _, b := range got {
-				g.addToPool(b.block.ID, q.k, parityNode, b.dataNode)
+			for _, b := range selected {
+				g.addToPool(b.block.ID, queue.k, parityNode, b.dataNode)
 			}
 			return true
 		}
 		g.groupsExamined++
-		q.requeueUngroupedBlocks(got) // wait for blocks of similar length
+		queue.requeueUngroupedBlocks(selected) // wait for blocks of similar length
 	}
-	if g.planAddingBlocksToPartialGroup(parityNode, q, full, g.pool.isIdle(g.cluster.Now, g.cfg.Idle)) {
+
+	isIdle := g.pool.isIdle(g.cluster.Now, g.cfg.Idle)
+	if g.planAddingBlocksToPartialGroup(parityNode, queue, fullGroupSize, isIdle) {
 		return true
 	}
-	for _, b := range q.buckets {
-		for mustMoveOn && b.ids.Len() > 0 && !g.pool.isFull() {
-			g.addToPool(q.pop(b), q.k, parityNode, b.dataNode)
+
+	for _, bucket := range queue.buckets {
+		for mustMoveOn && bucket.ids.Len() > 0 && !g.pool.isFull() {
+			g.addToPool(queue.pop(bucket), queue.k, parityNode, bucket.dataNode)
 		}
 	}
 	return false
@@ -405,18 +465,26 @@ func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *ungroupedBlo
 // planAddingBlocksToPartialGroup plans to add queued blocks to a parity group that has room for
 // more. It does so only if they fill the group, or if no new blocks have been queued for a while.
 // Their lengths must fit, unless there are no other candidates that might suit them better.
-func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *ungroupedBlockQueue, fullGroupSize int, queueIsIdle bool) bool {
-	for n := min(len(g.nodes.stateOf(parityNode).partialGroups), maxPartialGroupProbes); n > 0; n-- {
-		parity := g.nodes.stateOf(parityNode).partialGroups[0]
-		g.nodes.stateOf(parityNode).partialGroups = append(g.nodes.stateOf(parityNode).partialGroups[:0], g.nodes.stateOf(parityNode).partialGroups[1:]...)
+func (g *Groups) planAddingBlocksToPartialGroup(
+	parityNode *planner.Node, queue *ungroupedBlockQueue, fullGroupSize int, queueIsIdle bool,
+) bool {
+	state := g.nodes.stateOf(parityNode)
+	for n := min(len(state.partialGroups), maxPartialGroupProbes); n > 0; n-- {
+		// Take the first group off the list. It returns at the end if it may still be filled here.
+		parity := state.partialGroups[0]
+		state.partialGroups = append(state.partialGroups[:0], state.partialGroups[1:]...)
 		g.groupsExamined++
-		s := g.LoadStripe(parity)
-		if s == nil {
+
+		stripe := g.LoadStripe(parity)
+		if stripe == nil {
 			continue
 		}
-		living, stay, departed := countDataBlocks(s)
-		if s.Blocks[0].Home == nil || s.Blocks[0].Home.Node != parityNode || living >= s.Parity.Data || g.changes.byParity[parity] != nil || departed > 0 ||
-			stay < living {
+
+		living, stay, departed := countDataBlocks(stripe)
+		home := stripe.Blocks[0].Home
+		hasMoved := home == nil || home.Node != parityNode
+		needsChange := g.changes.byParity[parity] != nil || departed > 0 || stay < living
+		if hasMoved || needsChange || living >= stripe.Parity.Data {
 			if g.replicas.SetBlockFlag(parity, flagUnfilled, false) {
 				// The parity group was dropped from this DataNode's list of groups with room for
 				// more blocks. Have it rechecked, which adds it to the right DataNode's list if it
@@ -425,38 +493,38 @@ func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *ung
 			}
 			continue
 		}
-		g.nodes.stateOf(parityNode).partialGroups = append(g.nodes.stateOf(parityNode).partialGroups, parity)
-		g.nodes.stateOf(parityNode).firstPartialGroupSize = living
-		if s.Parity.Data != q.k || !s.IsHealthy() {
+
+		state.partialGroups = append(state.partialGroups, parity)
+		state.firstPartialGroupSize = living
+		if stripe.Parity.Data != queue.k || !stripe.IsHealthy() {
 			continue
 		}
+
 		var members []dfs.Block
-		taken := []*planner.Node{parityNode}
-		for i := 1; i < len(s.Blocks); i++ {
-			members = append(members, s.Blocks[i].Block)
-			taken = append(taken, s.Blocks[i].Home.Node)
+		usedNodes := []*planner.Node{parityNode}
+		for i := 1; i < len(stripe.Blocks); i++ {
+			members = append(members, stripe.Blocks[i].Block)
+			usedNodes = append(usedNodes, stripe.Blocks[i].Home.Node)
 		}
-		needed := min(q.k, fullGroupSize) - living
+
+		needed := min(queue.k, fullGroupSize) - living
 		if queueIsIdle {
 			needed = min(1, needed)
 		}
-		got := g.dequeueBlocksForGroup(
-			parityNode,
-			q,
-			blockSelectionCriteria{
-				usedNodes:    taken,
-				minCount:     max(1, needed),
-				wantCount:    q.k - living,
-				groupSize:    q.k + 1,
-				targetLength: s.Parity.Parity.Length,
-			},
-		)
-		members = append(members, toDFSBlocks(got)...)
-		if got != nil && (haveSimilarBlockLengths(members) || g.hasOnlyFewCandidates(len(got))) {
-			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: members, Data: q.k}, parityNode)
+		selected := g.dequeueBlocksForGroup(parityNode, queue, blockSelectionCriteria{
+			usedNodes:    usedNodes,
+			minCount:     max(1, needed),
+			wantCount:    queue.k - living,
+			groupSize:    queue.k + 1,
+			targetLength: stripe.Parity.Parity.Length,
+		})
+
+		members = append(members, toDFSBlocks(selected)...)
+		if selected != nil && (haveSimilarBlockLengths(members) || g.hasOnlyFewCandidates(len(selected))) {
+			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: members, Data: queue.k}, parityNode)
 			return true
 		}
-		q.requeueUngroupedBlocks(got)
+		queue.requeueUngroupedBlocks(selected)
 	}
 	return false
 }
@@ -466,15 +534,16 @@ func (g *Groups) hasOnlyFewCandidates(n int) bool { return g.stats.Candidates <=
 
 // trackPartialGroup remembers a parity group that has room for more data blocks. Such groups are
 // listed under the DataNode that stores their parity block.
-func (g *Groups) trackPartialGroup(s *planner.Stripe) {
-	p := &s.Blocks[0]
-	if p.Home == nil || !g.replicas.SetBlockFlag(p.ID, flagUnfilled, true) {
+func (g *Groups) trackPartialGroup(stripe *planner.Stripe) {
+	parity := &stripe.Blocks[0]
+	if parity.Home == nil || !g.replicas.SetBlockFlag(parity.ID, flagUnfilled, true) {
 		return
 	}
-	h := g.nodes.stateOf(p.Home.Node)
-	h.partialGroups = append(h.partialGroups, p.ID)
-	if len(h.partialGroups) == 1 {
-		h.firstPartialGroupSize = len(s.Blocks) - 1
+
+	state := g.nodes.stateOf(parity.Home.Node)
+	state.partialGroups = append(state.partialGroups, parity.ID)
+	if len(state.partialGroups) == 1 {
+		state.firstPartialGroupSize = len(stripe.Blocks) - 1
 	}
-	g.getOrCreateUngroupedBlockQueue(p.Home.Node, s.Parity.Data)
+	g.getOrCreateUngroupedBlockQueue(parity.Home.Node, stripe.Parity.Data)
 }

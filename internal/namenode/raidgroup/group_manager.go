@@ -88,8 +88,7 @@ const requeueBudget = 256
 
 // Tick does one batch of periodic parity group maintenance, and reports whether more is due now.
 func (g *Groups) Tick() (more bool) {
-	more = g.assignNewParityNodes(requeueBudget)
-	return more
+	return g.assignNewParityNodes(requeueBudget)
 }
 
 // RequiredReplicas returns the number of replicas that a block in a group or under a parity policy
@@ -155,18 +154,20 @@ func (g *Groups) AdjustParityReplicaCount(n *planner.Node, delta int) {
 // Stats returns the parity group counters. The caller supplies the number of blocks for which the
 // block manager found no target DataNode. It is safe for concurrent readers.
 func (g *Groups) Stats(numWithoutTarget int64) Stats {
-	st := g.stats
-	st.Leaving, st.Waiting = int64(len(g.leavers)), numWithoutTarget
-	capable := g.ParityCapableNodeCount()
-	if st.Candidates > 0 && capable < 3 {
-		st.Waiting += st.Candidates
-		st.WaitReason = fmt.Sprintf("%d blocks stay replicated: a parity group needs 3 DataNodes in service, there are %d", st.Candidates, capable)
-	} else if st.Waiting > 0 {
-		st.WaitReason = fmt.Sprintf(
-			"%d blocks of parity groups are waiting for a DataNode that has free space and no block of their group (%d in service)",
-			st.Waiting,
-			capable,
-		)
+	stats := g.stats
+	stats.Leaving = int64(len(g.leavers))
+	stats.Waiting = numWithoutTarget
+
+	numCapableNodes := g.ParityCapableNodeCount()
+	if stats.Candidates > 0 && numCapableNodes < 3 {
+		stats.Waiting += stats.Candidates
+		stats.WaitReason = fmt.Sprintf("%d blocks stay replicated: "+
+			"a parity group needs 3 DataNodes in service, there are %d",
+			stats.Candidates, numCapableNodes)
+	} else if stats.Waiting > 0 {
+		stats.WaitReason = fmt.Sprintf("%d blocks of parity groups are waiting for a DataNode "+
+			"that has free space and no block of their group (%d in service)",
+			stats.Waiting, numCapableNodes)
 	}
-	return st
+	return stats
 }

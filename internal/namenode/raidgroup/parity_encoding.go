@@ -45,44 +45,52 @@ type EncodedGroup struct {
 // ScheduleEncode commands the plan's DataNode to encode the given newly allocated parity block. It
 // returns false, leaving the block ID unused, if the plan is no longer valid.
 func (g *Groups) ScheduleEncode(plan Plan, parity dfs.Block) bool {
-	p := g.takeFirstMatchingPlan(func(p *issuedPlan) bool {
-		return !p.plan.Dissolve && p.plan.Host == plan.Host && p.plan.Replaces == plan.Replaces && slices.Equal(p.plan.Members, plan.Members)
+	issued := g.takeFirstMatchingPlan(func(p *issuedPlan) bool {
+		return !p.plan.Dissolve && p.plan.Host == plan.Host && p.plan.Replaces == plan.Replaces &&
+			slices.Equal(p.plan.Members, plan.Members)
 	})
-	if p == nil {
+	if issued == nil {
 		return false
 	}
-	f := &encodeTask{parity: parity, plan: p.plan, parityNode: p.host}
-	f.parity.Length = 0
+
+	task := &encodeTask{parity: parity, plan: issued.plan, parityNode: issued.host}
+	task.parity.Length = 0
 	for _, b := range plan.Members {
-		f.parity.Length = max(f.parity.Length, b.Length)
+		task.parity.Length = max(task.parity.Length, b.Length)
 	}
-	if g.isReserveBusy(f.parityNode) { // another plan of the same round has taken it
-		g.abandonGroupChangePlan(p)
+
+	if g.isReserveBusy(task.parityNode) { // another plan of the same round has taken it
+		g.abandonGroupChangePlan(issued)
 		return false
 	}
-	hasSources := g.chooseEncodeSources(f)
-	free, refilled := g.chooseFreeVolume(f.parityNode, f.parity.Length, g.rng.Uint64()), g.findRefilledVolume(f)
+
+	hasSources := g.chooseEncodeSources(task)
+	free := g.chooseFreeVolume(task.parityNode, task.parity.Length, g.rng.Uint64())
+	refilled := g.findRefilledVolume(task)
 	target := cmp.Or(free, refilled)
-	if target == nil || !hasSources || !f.parityNode.InService() {
-		g.backOffEncoding(f)
-		g.abandonGroupChangePlan(p)
+	if target == nil || !hasSources || !task.parityNode.InService() {
+		g.backOffEncoding(task)
+		g.abandonGroupChangePlan(issued)
 		return false
 	}
-	g.encodings[parity.ID] = f
+
+	g.encodings[parity.ID] = task
 	g.stats.Forming++
-	g.nodes.stateOf(f.parityNode).encodings++
-	g.nodes.stateOf(f.parityNode).usesReserve = free == nil
-	c := protocol.Command{
+	state := g.nodes.stateOf(task.parityNode)
+	state.encodings++
+	state.usesReserve = free == nil
+
+	cmd := protocol.Command{
 		Kind:      protocol.CmdReconstruct,
-		Block:     f.parity,
+		Block:     task.parity,
 		NewLength: -1,
 		Targets:   []protocol.Target{target.ToCommandTarget()},
-		Sources:   f.sources,
+		Sources:   task.sources,
 		Sum:       protocol.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512},
 	}
-	c.MayUseReserve = target == refilled
-	c.Sum.CRC, c.Sum.HasCRC = f.expectedParityCRC()
-	g.replicas.ScheduleEncode(f.parityNode, c)
+	cmd.MayUseReserve = target == refilled
+	cmd.Sum.CRC, cmd.Sum.HasCRC = task.expectedParityCRC()
+	g.replicas.ScheduleEncode(task.parityNode, cmd)
 	return true
 }
 
@@ -106,34 +114,51 @@ func (g *Groups) takeFirstMatchingPlan(match func(*issuedPlan) bool) *issuedPlan
 //	old parity unreadable:                  A and B: two blocks are read
 func (g *Groups) chooseEncodeSources(task *encodeTask) bool {
 	var full, delta []protocol.BlockSource
-	recorded := func(p protocol.ParityMember) protocol.BlockSource {
-		return protocol.BlockSource{Block: p.Block, CRC: p.CRC, HasCRC: true, Digest: p.Digest, Targets: g.readableLocations(p.Block.ID, task)}
+	loggedSource := func(member protocol.ParityMember) protocol.BlockSource {
+		return protocol.BlockSource{
+			Block:   member.Block,
+			CRC:     member.CRC,
+			HasCRC:  true,
+			Digest:  member.Digest,
+			Targets: g.readableLocations(member.Block.ID, task),
+		}
 	}
+
 	if task.plan.Replaces != 0 {
 		var ok bool
 		task.old, ok = g.log.Group(task.plan.Replaces)
 		if !ok {
 			return false
 		}
-		delta = append(delta, recorded(protocol.ParityMember{Block: task.old.Parity, CRC: task.old.CRC, Digest: task.old.Digest}))
+		old := &task.old
+		oldParity := protocol.ParityMember{Block: old.Parity, CRC: old.CRC, Digest: old.Digest}
+		delta = append(delta, loggedSource(oldParity))
 	}
+
 	for _, b := range task.plan.Members {
-		if i := slices.IndexFunc(task.old.Members, func(p protocol.ParityMember) bool { return p.Block.ID == b.ID }); i >= 0 {
-			full = append(full, recorded(task.old.Members[i]))
+		isSameBlock := func(member protocol.ParityMember) bool { return member.Block.ID == b.ID }
+		if i := slices.IndexFunc(task.old.Members, isSameBlock); i >= 0 {
+			full = append(full, loggedSource(task.old.Members[i]))
 			continue
 		}
 		added := protocol.BlockSource{Block: b, Targets: g.readableLocations(b.ID, task)}
-		full, delta = append(full, added), append(delta, added)
+		full = append(full, added)
+		delta = append(delta, added)
 	}
-	for _, p := range task.old.Members {
-		if !slices.ContainsFunc(task.plan.Members, func(b dfs.Block) bool { return b.ID == p.Block.ID }) {
-			delta = append(delta, recorded(p))
+
+	for _, member := range task.old.Members {
+		if !slices.ContainsFunc(task.plan.Members, func(b dfs.Block) bool { return b.ID == member.Block.ID }) {
+			delta = append(delta, loggedSource(member))
 		}
 	}
+
 	task.sources = full
-	if n, ok := remoteReadBytes(delta, task.plan.Host); ok && task.plan.Replaces != 0 {
-		c := g.changes.byParity[task.plan.Replaces]
-		if w, ok := remoteReadBytes(full, task.plan.Host); !ok || n < w && (c == nil || !c.encodeFromScratch) {
+	deltaBytes, canReadDelta := remoteReadBytes(delta, task.plan.Host)
+	if canReadDelta && task.plan.Replaces != 0 {
+		change := g.changes.byParity[task.plan.Replaces]
+		prefersFull := change != nil && change.encodeFromScratch
+		fullBytes, canReadFull := remoteReadBytes(full, task.plan.Host)
+		if !canReadFull || deltaBytes < fullBytes && !prefersFull {
 			task.sources = delta
 		}
 	}
@@ -161,13 +186,18 @@ func remoteReadBytes(sources []protocol.BlockSource, readerUUID string) (bytes i
 // reason, replicas on unhealthy volumes are omitted if there is another.
 func (g *Groups) readableLocations(id dfs.BlockID, task *encodeTask) []protocol.Target {
 	replicas := g.replicas.AppendReplicas(nil, id)
-	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Live }) {
-		replicas = slices.DeleteFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Excess })
+	isLive := func(r planner.Replica) bool { return r.State == planner.Live }
+	isExcess := func(r planner.Replica) bool { return r.State == planner.Excess }
+	if slices.ContainsFunc(replicas, isLive) {
+		replicas = slices.DeleteFunc(replicas, isExcess)
 	}
+
 	isUnhealthy := func(r planner.Replica) bool { return g.cluster.VolumeHealth(r.Volume) != planner.Healthy }
-	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State.IsReadable() && !isUnhealthy(r) }) {
+	isGoodSource := func(r planner.Replica) bool { return r.State.IsReadable() && !isUnhealthy(r) }
+	if slices.ContainsFunc(replicas, isGoodSource) {
 		replicas = slices.DeleteFunc(replicas, isUnhealthy)
 	}
+
 	isLocal := func(v *planner.Volume) bool { return v.Node == task.parityNode }
 	return planner.ReadableLocations(replicas, isLocal)
 }
@@ -188,19 +218,19 @@ func (e *encodeTask) expectedParityCRC() (uint32, bool) {
 // RecordParityLocation records the volume of a new parity block whose group is not in the edit log
 // yet. It returns false for any other block.
 func (g *Groups) RecordParityLocation(v *planner.Volume, id dfs.BlockID) bool {
-	f := g.encodings[id]
-	if f == nil || f.parityNode != v.Node {
+	task := g.encodings[id]
+	if task == nil || task.parityNode != v.Node {
 		return false
 	}
-	f.volume = v
+	task.volume = v
 	return true
 }
 
 // MarkPendingParityCorrupt marks n's replica of a new parity block as corrupt. It applies only to
 // parity blocks whose group is not in the edit log yet.
 func (g *Groups) MarkPendingParityCorrupt(n *planner.Node, id dfs.BlockID) {
-	if f := g.encodings[id]; f != nil && f.parityNode == n {
-		f.corrupt = true
+	if task := g.encodings[id]; task != nil && task.parityNode == n {
+		task.corrupt = true
 	}
 }
 
@@ -213,75 +243,83 @@ func (g *Groups) MarkPendingParityCorrupt(n *planner.Node, id dfs.BlockID) {
 // faulty parity before any replica is deleted.
 //
 // The caller writes the group to the edit log and calls GroupChanged, or AbortEncode if that fails.
-func (g *Groups) ProcessEncodeResult(r *protocol.ReconstructionResult, volume *planner.Volume) (*EncodedGroup, error) {
-	f := g.encodings[r.Block.ID]
-	if f == nil || f.parityNode.ID.UUID != r.UUID {
+func (g *Groups) ProcessEncodeResult(
+	result *protocol.ReconstructionResult, volume *planner.Volume,
+) (*EncodedGroup, error) {
+	task := g.encodings[result.Block.ID]
+	if task == nil || task.parityNode.ID.UUID != result.UUID {
 		return nil, nil
 	}
-	if r.Err == "" && f.volume == nil {
-		f.volume = volume
+	if result.Err == "" && task.volume == nil {
+		task.volume = volume
 	}
-	group, err := f.buildParityGroupRecord(r)
+
+	group, err := task.buildParityGroupRecord(result)
 	switch {
 	case err != nil:
-	case f.volume == nil || f.volume.Lost || f.corrupt:
-		err = dfs.Errorf(dfs.ReplicaNotFound, "parity %v is missing or corrupt", f.parity)
-	case !g.canCommitEncodedGroup(f):
-		err = dfs.Errorf(dfs.Conflict, "the data blocks of parity %v changed or moved while it was being encoded", f.parity)
+	case task.volume == nil || task.volume.Lost || task.corrupt:
+		err = dfs.Errorf(dfs.ReplicaNotFound, "parity %v is missing or corrupt", task.parity)
+	case !g.canCommitEncodedGroup(task):
+		err = dfs.Errorf(dfs.Conflict,
+			"the data blocks of parity %v changed or moved while it was being encoded", task.parity)
 	}
+
 	if err != nil {
-		g.failEncodeTask(f)
+		g.failEncodeTask(task)
 		return nil, err
 	}
-	return &EncodedGroup{Group: group, Replaces: f.plan.Replaces}, nil
+	return &EncodedGroup{Group: group, Replaces: task.plan.Replaces}, nil
 }
 
 // buildParityGroupRecord validates a DataNode's result of computing a parity block, and returns the
 // parity group to write to the edit log.
-func (e *encodeTask) buildParityGroupRecord(r *protocol.ReconstructionResult) (group protocol.ParityGroup, err error) {
-	if r.Err != "" {
-		return group, dfs.Errorf(dfs.Other, "parity %v was not encoded: %s", e.parity, r.Err)
+func (e *encodeTask) buildParityGroupRecord(
+	result *protocol.ReconstructionResult,
+) (group protocol.ParityGroup, err error) {
+	if result.Err != "" {
+		return group, dfs.Errorf(dfs.Other, "parity %v was not encoded: %s", e.parity, result.Err)
 	}
-	if r.Block != e.parity || len(r.Members) != len(e.sources) {
-		return group, dfs.Errorf(dfs.IllegalState, "parity %v of %d bytes was encoded from %d blocks, expected %d bytes from %d",
-			r.Block, r.Block.Length, len(r.Members), e.parity.Length, len(e.sources))
+	if result.Block != e.parity || len(result.Members) != len(e.sources) {
+		return group, dfs.Errorf(dfs.IllegalState,
+			"parity %v of %d bytes was encoded from %d blocks, expected %d bytes from %d",
+			result.Block, result.Block.Length, len(result.Members), e.parity.Length, len(e.sources))
 	}
-	for i, s := range e.sources {
-		if m := r.Members[i]; m.Block != s.Block || s.HasCRC && m.CRC != s.CRC {
-			return group, dfs.Errorf(
-				dfs.Corrupt,
+
+	for i, source := range e.sources {
+		read := result.Members[i]
+		if read.Block != source.Block || source.HasCRC && read.CRC != source.CRC {
+			return group, dfs.Errorf(dfs.Corrupt,
 				"parity %v was encoded from %v with CRC32C %08x instead of %v with %08x",
-				e.parity,
-				m.Block,
-				m.CRC,
-				s.Block,
-				s.CRC,
-			)
+				e.parity, read.Block, read.CRC, source.Block, source.CRC)
 		}
 	}
-	group = protocol.ParityGroup{Parity: e.parity, CRC: r.CRC, Data: e.plan.Data, Digest: r.Digest}
+
+	group = protocol.ParityGroup{Parity: e.parity, CRC: result.CRC, Data: e.plan.Data, Digest: result.Digest}
 	var sums []raid.Sum
 	for _, b := range e.plan.Members {
-		same := func(p protocol.ParityMember) bool { return p.Block == b }
+		isSameBlock := func(p protocol.ParityMember) bool { return p.Block == b }
 		// Take the block's checksum from the old parity group if possible. The DataNode's result
 		// lacks it if the DataNode received the block only XORed with others.
-		i := slices.IndexFunc(e.old.Members, same)
+		i := slices.IndexFunc(e.old.Members, isSameBlock)
 		from := e.old.Members
 		if i < 0 {
-			from = r.Members
-			i = slices.IndexFunc(from, same)
+			from = result.Members
+			i = slices.IndexFunc(from, isSameBlock)
 			if i < 0 {
 				return group, dfs.Errorf(dfs.IllegalState, "parity %v was encoded without %v", e.parity, b)
 			}
 		}
-		p := from[i]
-		p.Departed = false
-		group.Members = append(group.Members, p)
-		sums = append(sums, raid.Sum{CRC: p.CRC, Length: p.Block.Length})
+
+		member := from[i]
+		member.Departed = false
+		group.Members = append(group.Members, member)
+		sums = append(sums, raid.Sum{CRC: member.CRC, Length: member.Block.Length})
 	}
-	if want := raid.ParityCRC(sums...); want.CRC != r.CRC || want.Length != r.Block.Length {
-		return group, dfs.Errorf(dfs.Corrupt, "parity %v of %d bytes with CRC32C %08x does not match its data blocks: %d bytes with %08x",
-			e.parity, r.Block.Length, r.CRC, want.Length, want.CRC)
+
+	if want := raid.ParityCRC(sums...); want.CRC != result.CRC || want.Length != result.Block.Length {
+		return group, dfs.Errorf(dfs.Corrupt,
+			"parity %v of %d bytes with CRC32C %08x does not match its data blocks: %d bytes with %08x",
+			e.parity, result.Block.Length, result.CRC, want.Length, want.CRC)
 	}
 	return group, nil
 }
@@ -290,42 +328,55 @@ func (e *encodeTask) buildParityGroupRecord(r *protocol.ReconstructionResult) (g
 // blocks must be unchanged, healthy and on separate DataNodes. Any blocks that it drops from the
 // old group must have been re-replicated.
 func (g *Groups) canCommitEncodedGroup(task *encodeTask) bool {
-	s := planner.Stripe{Cluster: g.cluster}
+	stripe := planner.Stripe{Cluster: g.cluster}
 	for _, b := range task.plan.Members {
-		facts, ok := g.log.Block(b.ID)
-		if !ok || facts.State != protocol.BlockCompleted || facts.Kind != protocol.BlockOfFile || facts.GenStamp != b.GenStamp || facts.Length != b.Length ||
-			facts.Group != 0 && facts.Group != task.plan.Replaces {
+		meta, ok := g.log.Block(b.ID)
+		isComplete := ok && meta.State == protocol.BlockCompleted && meta.Kind == protocol.BlockOfFile
+		isUnchanged := meta.GenStamp == b.GenStamp && meta.Length == b.Length
+		isInOtherGroup := meta.Group != 0 && meta.Group != task.plan.Replaces
+		if !isComplete || !isUnchanged || isInOtherGroup {
 			return false
 		}
+
+		// The block needs a replica outside the parity node. If it is new to the group, the encoding
+		// must also have compared that replica.
 		member := g.loadBlock(b.ID)
 		member.Replicas = slices.DeleteFunc(member.Replicas, func(r planner.Replica) bool {
-			return r.Node == task.parityNode || facts.Group == 0 && !task.verifiesReplicaOnNode(b.ID, r.Node)
+			return r.Node == task.parityNode || meta.Group == 0 && !task.verifiesReplicaOnNode(b.ID, r.Node)
 		})
-		s.Blocks = append(s.Blocks, member)
+		stripe.Blocks = append(stripe.Blocks, member)
 	}
-	s.Analyze()
-	if s.FindBlock(func(b *planner.Block) bool { return b.Home == nil }) != nil {
+
+	stripe.Analyze()
+	if stripe.FindBlock(func(b *planner.Block) bool { return b.Home == nil }) != nil {
 		return false
 	}
+
 	old := g.LoadStripe(task.plan.Replaces)
-	return old == nil || old.FindBlock(func(b *planner.Block) bool {
-		return g.isBeingDroppedFromGroup(b.ID, task.plan.Replaces) && !b.IsDeleted() && !g.hasEnoughReplicasToUngroup(b)
-	}) == nil
+	isDroppedTooEarly := func(b *planner.Block) bool {
+		return g.isBeingDroppedFromGroup(b.ID, task.plan.Replaces) && !b.IsDeleted() &&
+			!g.hasEnoughReplicasToUngroup(b)
+	}
+	return old == nil || old.FindBlock(isDroppedTooEarly) == nil
 }
 
 // GroupChanged updates the in-memory state after an edit has created, replaced or dissolved a
 // parity group.
-func (g *Groups) GroupChanged(c *protocol.GroupChange) {
-	if c.Group.Parity.ID != 0 {
-		g.trackCommittedGroup(&c.Group)
+func (g *Groups) GroupChanged(change *protocol.GroupChange) {
+	if change.Group.Parity.ID != 0 {
+		g.trackCommittedGroup(&change.Group)
 	} else {
 		g.stats.Dissolved++
 	}
-	for _, b := range c.Removed {
-		g.takeFirstMatchingPlan(func(p *issuedPlan) bool { return p.plan.Dissolve && p.plan.Replaces == b.ID })
+
+	for _, b := range change.Removed {
+		g.takeFirstMatchingPlan(func(p *issuedPlan) bool {
+			return p.plan.Dissolve && p.plan.Replaces == b.ID
+		})
 		g.replicas.RemoveBlock(b)
 	}
-	for _, b := range c.Left {
+
+	for _, b := range change.Left {
 		delete(g.digestVerified, b.ID)
 		delete(g.leavers, b.ID)
 		g.replicas.EvaluateRedundancy(b.ID)
@@ -336,17 +387,19 @@ func (g *Groups) GroupChanged(c *protocol.GroupChange) {
 func (g *Groups) trackCommittedGroup(group *protocol.ParityGroup) {
 	g.stats.Encodings++
 	g.regrouper.trackGroup(group, g.cluster.Now)
+
 	parity := group.Parity.ID
-	if f := g.encodings[parity]; f != nil {
-		g.endEncodeTask(f)
-		g.nodes.stateOf(f.parityNode).retry.delay = 0
-		if f.volume != nil {
-			g.replicas.AddReplica(f.volume, group.Parity, !f.corrupt)
+	if task := g.encodings[parity]; task != nil {
+		g.endEncodeTask(task)
+		g.nodes.stateOf(task.parityNode).retry.delay = 0
+		if task.volume != nil {
+			g.replicas.AddReplica(task.volume, group.Parity, !task.corrupt)
 		}
-		g.markComparedReplicasVerified(f, group)
+		g.markComparedReplicasVerified(task, group)
 	}
-	for _, p := range group.Members {
-		g.setAwaitingGroupFlag(p.Block.ID, false)
+
+	for _, member := range group.Members {
+		g.setAwaitingGroupFlag(member.Block.ID, false)
 	}
 	g.replicas.QueueGroupCheck(parity)
 }
@@ -354,8 +407,8 @@ func (g *Groups) trackCommittedGroup(group *protocol.ParityGroup) {
 // AbortEncode deletes a new parity block that could not be computed or committed to the edit log,
 // and schedules a retry.
 func (g *Groups) AbortEncode(parity dfs.BlockID) {
-	if f := g.encodings[parity]; f != nil {
-		g.failEncodeTask(f)
+	if task := g.encodings[parity]; task != nil {
+		g.failEncodeTask(task)
 	}
 }
 
@@ -368,6 +421,7 @@ func (g *Groups) failEncodeTask(task *encodeTask) {
 		// has it.
 		g.replicas.AddReplica(task.volume, task.parity, true)
 	}
+
 	g.backOffEncoding(task)
 	g.abandonGroupChangePlan(&issuedPlan{task.plan, task.parityNode})
 	if task.plan.Replaces != 0 {
@@ -392,9 +446,9 @@ func (b *backoff) recordFailure(now time.Time, initialDelay time.Duration) {
 
 // backOffEncoding delays the retry of a failed encoding, longer after each consecutive failure.
 func (g *Groups) backOffEncoding(task *encodeTask) {
-	if c := g.changes.byParity[task.plan.Replaces]; c != nil {
-		c.retry.recordFailure(g.cluster.Now, g.cfg.Retry)
-		c.encodeFromScratch = !c.encodeFromScratch
+	if change := g.changes.byParity[task.plan.Replaces]; change != nil {
+		change.retry.recordFailure(g.cluster.Now, g.cfg.Retry)
+		change.encodeFromScratch = !change.encodeFromScratch
 		return
 	}
 	g.nodes.stateOf(task.parityNode).retry.recordFailure(g.cluster.Now, g.cfg.Retry)
@@ -409,7 +463,7 @@ func (g *Groups) endEncodeTask(task *encodeTask) {
 		state.usesReserve = false
 		state.reserveRefilledAt = g.cluster.Now.Add(reserveRefillHeartbeats * g.cluster.Heartbeat)
 	}
-	if c := g.changes.byParity[task.plan.Replaces]; c != nil {
-		c.busy = false
+	if change := g.changes.byParity[task.plan.Replaces]; change != nil {
+		change.busy = false
 	}
 }

@@ -61,8 +61,8 @@ func (g *Groups) isReserveBusy(n *planner.Node) bool {
 }
 
 // lacksSpaceToUngroup reports whether a block of the group needs a copy that no DataNode can take.
-func (g *Groups) lacksSpaceToUngroup(s *planner.Stripe) bool {
-	return s.FindBlock(func(b *planner.Block) bool {
+func (g *Groups) lacksSpaceToUngroup(stripe *planner.Stripe) bool {
+	return stripe.FindBlock(func(b *planner.Block) bool {
 		isTarget := func(n *planner.Node) bool {
 			return n.InService() && !b.HasReplicaOn(n) && g.hasFreeSpace(n, b.Length)
 		}
@@ -79,7 +79,8 @@ func (g *Groups) findOtherParityNode(parity *planner.Block, dataNodes []*planner
 	}
 	for _, n := range g.cluster.Nodes {
 		isApart := !slices.Contains(dataNodes, n) && (!sharesRack(n) || sharesRack(parity.Home.Node))
-		if isApart && n.AcceptsParityGroups() && g.hasFreeSpace(n, parity.Length) && g.canEncodeParityOnNode(n) {
+		if isApart && n.AcceptsParityGroups() &&
+			g.hasFreeSpace(n, parity.Length) && g.canEncodeParityOnNode(n) {
 			return n
 		}
 	}

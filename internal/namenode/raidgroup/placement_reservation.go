@@ -43,28 +43,31 @@ const maxNodeProbes = 32
 // the fewest parity blocks. With avoidBusy, nodes that are already receiving several blocks do not
 // lead.
 func (g *Groups) RankParityNodes(k int, writer *planner.Node, avoidBusy bool) []*planner.Node {
-	list := g.nodesWithPartialGroup(k, avoidBusy)
-	from, start := len(list), g.randomStartIndex(len(g.cluster.Nodes))
+	ranked := g.nodesWithPartialGroup(k, avoidBusy)
+	numLeading := len(ranked)
+	start := g.randomStartIndex(len(g.cluster.Nodes))
 	for i := range min(len(g.cluster.Nodes), maxNodeProbes) {
-		if n := g.cluster.Nodes[(start+i)%len(g.cluster.Nodes)]; n.AcceptsParityGroups() && !slices.Contains(list, n) {
-			list = append(list, n)
+		n := g.cluster.Nodes[(start+i)%len(g.cluster.Nodes)]
+		if n.AcceptsParityGroups() && !slices.Contains(ranked, n) {
+			ranked = append(ranked, n)
 		}
 	}
+
 	// Rank the DataNodes by load. A parity block weighs four times as much as a block waiting for a
 	// group, whose replica there is temporary. The writer's DataNode gets a penalty, because it
 	// should keep the data for local reads.
 	load := func(n *planner.Node) int {
-		x := 4 * (n.Parities + g.nodes.stateOf(n).encodings)
-		if q := g.nodes.stateOf(n).findUngroupedBlockQueue(k); q != nil {
-			x += q.total
+		sum := 4 * (n.Parities + g.nodes.stateOf(n).encodings)
+		if queue := g.nodes.stateOf(n).findUngroupedBlockQueue(k); queue != nil {
+			sum += queue.total
 		}
 		if n == writer {
-			x += 2
+			sum += 2
 		}
-		return x
+		return sum
 	}
-	slices.SortStableFunc(list[from:], func(a, b *planner.Node) int { return load(a) - load(b) })
-	return list
+	slices.SortStableFunc(ranked[numLeading:], func(a, b *planner.Node) int { return load(a) - load(b) })
+	return ranked
 }
 
 // randomStartIndex returns a random index at which to start sampling a list of n DataNodes,
@@ -79,34 +82,38 @@ func (g *Groups) randomStartIndex(n int) int {
 // nodesWithPartialGroup returns the DataNodes on which a parity group of k data blocks is forming
 // but not yet full, fullest first. avoidBusy omits those with several blocks in flight.
 func (g *Groups) nodesWithPartialGroup(k int, avoidBusy bool) []*planner.Node {
-	var list []*planner.Node
-	var fill []int
+	var nodes []*planner.Node
+	var sizes []int
 	start := g.randomStartIndex(len(g.parityNodes.list))
 	for i := range min(len(g.parityNodes.list), maxNodeProbes) {
 		n := g.parityNodes.list[(start+i)%len(g.parityNodes.list)]
-		q := g.nodes.stateOf(n).findUngroupedBlockQueue(k)
-		if !n.AcceptsParityGroups() || q == nil || avoidBusy && q.reserved > 1 {
+		queue := g.nodes.stateOf(n).findUngroupedBlockQueue(k)
+		if !n.AcceptsParityGroups() || queue == nil || avoidBusy && queue.reserved > 1 {
 			continue
 		}
-		if x := g.partialGroupSize(n, k); x > 0 {
-			i := 0
-			for i < len(list) && fill[i] >= x {
-				i++
+
+		size := g.partialGroupSize(n, k)
+		if size > 0 {
+			position := 0
+			for position < len(nodes) && sizes[position] >= size {
+				position++
 			}
-			list, fill = slices.Insert(list, i, n), slices.Insert(fill, i, x)
+			nodes = slices.Insert(nodes, position, n)
+			sizes = slices.Insert(sizes, position, size)
 		}
 	}
-	return list
+	return nodes
 }
 
 // partialGroupSize returns how many data blocks have been gathered for the parity group that is
 // forming on DataNode n.
 func (g *Groups) partialGroupSize(n *planner.Node, k int) int {
-	base := 0
-	if len(g.nodes.stateOf(n).partialGroups) > 0 {
-		base = g.nodes.stateOf(n).firstPartialGroupSize
+	state := g.nodes.stateOf(n)
+	grouped := 0
+	if len(state.partialGroups) > 0 {
+		grouped = state.firstPartialGroupSize
 	}
-	return (base + g.nodes.stateOf(n).findUngroupedBlockQueue(k).total) % k
+	return (grouped + state.findUngroupedBlockQueue(k).total) % k
 }
 
 // firstPartialGroupOnNode returns n's first parity group with fewer than k data blocks, or nil.
@@ -124,58 +131,76 @@ func (g *Groups) firstPartialGroupOnNode(n *planner.Node, k int) *planner.Stripe
 // the parity group forming on parityNode. It rejects those that hold a block of the group, or whose
 // rack holds too many.
 func (g *Groups) DataBlockNodeFilter(parityNode *planner.Node, dataPerGroup int) func(*planner.Node) bool {
-	q, s := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(dataPerGroup), g.firstPartialGroupOnNode(parityNode, dataPerGroup)
-	full := dataPerGroup
-	if s != nil {
-		full = dataPerGroup + 1 - len(s.Blocks)
-		if q != nil && q.total >= full {
-			s, full = nil, dataPerGroup
+	queue := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(dataPerGroup)
+	partial := g.firstPartialGroupOnNode(parityNode, dataPerGroup)
+
+	// A partial group matters only if the queued blocks will not fill it.
+	vacancies := dataPerGroup
+	if partial != nil {
+		vacancies = dataPerGroup + 1 - len(partial.Blocks)
+		if queue != nil && queue.total >= vacancies {
+			partial = nil
+			vacancies = dataPerGroup
 		}
 	}
+
 	rounds := 0 // number of parity groups that the already queued blocks will fill
-	if q != nil {
-		rounds = q.total / full
+	if queue != nil {
+		rounds = queue.total / vacancies
 	}
-	share := g.maxBlocksPerRack(dataPerGroup + 1)
+
+	perRack := g.maxBlocksPerRack(dataPerGroup + 1)
 	return func(n *planner.Node) bool {
-		if n == parityNode || q.countBlocksOnDataNode(n) > rounds || s != nil && s.BlockAssignedTo(n) != nil {
+		if n == parityNode || queue.countBlocksOnDataNode(n) > rounds {
 			return false
 		}
-		same := 0
+		if partial != nil && partial.BlockAssignedTo(n) != nil {
+			return false
+		}
+
+		onRack := 0
 		if parityNode.Rack == n.Rack {
-			same = rounds + 1
+			onRack = rounds + 1
 		}
-		if q != nil {
-			for _, b := range q.buckets {
-				if b.dataNode.Rack == n.Rack {
-					same += b.ids.Len() + b.reserved
+		if queue != nil {
+			for _, bucket := range queue.buckets {
+				if bucket.dataNode.Rack == n.Rack {
+					onRack += bucket.ids.Len() + bucket.reserved
 				}
 			}
 		}
-		if s != nil {
-			for i := 1; i < len(s.Blocks); i++ {
-				if own := s.Blocks[i].Home; own != nil && own.Node.Rack == n.Rack {
-					same++
+		if partial != nil {
+			for i := 1; i < len(partial.Blocks); i++ {
+				if home := partial.Blocks[i].Home; home != nil && home.Node.Rack == n.Rack {
+					onRack++
 				}
 			}
 		}
-		return same < share*(rounds+1)
+		return onRack < perRack*(rounds+1)
 	}
 }
 
 // ReservePlacement records the two DataNodes chosen for a block that is about to be written:
 // parityNode will compute its parity, and dataNode will keep its replica.
 func (g *Groups) ReservePlacement(parityNode, dataNode *planner.Node, dataPerGroup int) {
-	for len(g.reservations.unbound) > 0 && g.cluster.Now.Sub(g.reservations.unbound[0].at) > reservationTimeout {
+	isExpired := func(r placementReservation) bool { return g.cluster.Now.Sub(r.at) > reservationTimeout }
+	for len(g.reservations.unbound) > 0 && isExpired(g.reservations.unbound[0]) {
 		g.reservations.unbound[0].cancel()
 		g.reservations.unbound = g.reservations.unbound[1:]
 	}
-	q := g.getOrCreateUngroupedBlockQueue(parityNode, dataPerGroup)
-	r := placementReservation{host: parityNode, data: dataNode, queue: q, bucket: q.getOrCreateBucket(dataNode), at: g.cluster.Now}
-	q.total++
-	q.reserved++
-	r.bucket.reserved++
-	g.reservations.unbound = append(g.reservations.unbound, r)
+
+	queue := g.getOrCreateUngroupedBlockQueue(parityNode, dataPerGroup)
+	reservation := placementReservation{
+		host:   parityNode,
+		data:   dataNode,
+		queue:  queue,
+		bucket: queue.getOrCreateBucket(dataNode),
+		at:     g.cluster.Now,
+	}
+	queue.total++
+	queue.reserved++
+	reservation.bucket.reserved++
+	g.reservations.unbound = append(g.reservations.unbound, reservation)
 }
 
 // cancel releases a block's placement reservation, so that it no longer counts as load on the
@@ -189,14 +214,18 @@ func (r *placementReservation) cancel() {
 // BindReservationToBlock links a newly allocated block to the two DataNodes that ReservePlacement
 // recorded for it. It finds that reservation by the block's pipeline targets.
 func (g *Groups) BindReservationToBlock(id dfs.BlockID, targets []protocol.Target) {
-	f, ok := g.log.Block(id)
-	if _, known := g.reservations.bound[id]; !ok || known || dfs.ParityGroupSize(f.Policy) == 0 {
+	meta, ok := g.log.Block(id)
+	_, isBound := g.reservations.bound[id]
+	if !ok || isBound || dfs.ParityGroupSize(meta.Policy) == 0 {
 		return
 	}
-	has := func(n *planner.Node) bool {
+
+	isTarget := func(n *planner.Node) bool {
 		return slices.ContainsFunc(targets, func(t protocol.Target) bool { return t.Node.UUID == n.ID.UUID })
 	}
-	i := slices.IndexFunc(g.reservations.unbound, func(r placementReservation) bool { return has(r.host) && has(r.data) })
+	i := slices.IndexFunc(g.reservations.unbound, func(r placementReservation) bool {
+		return isTarget(r.host) && isTarget(r.data)
+	})
 	if i < 0 {
 		return
 	}

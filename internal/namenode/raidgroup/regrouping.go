@@ -85,7 +85,8 @@ func (r *regrouper) forgetBlock(id dfs.BlockID) {
 }
 
 func (r *regrouper) recordDeletion(now time.Time) {
-	r.firstDeletion, r.lastDeletion = cmp.Or(r.firstDeletion, now), now
+	r.firstDeletion = cmp.Or(r.firstDeletion, now)
+	r.lastDeletion = now
 }
 
 // trackGroup remembers a group if it is wasteful. It may be called repeatedly for the same group.
@@ -94,35 +95,43 @@ func (r *regrouper) trackGroup(group *protocol.ParityGroup, now time.Time) {
 	if _, known := r.freshSince[parity]; known {
 		return
 	}
-	isFresh, dataBytes := false, int64(0)
-	for _, m := range group.Members {
-		isFresh = isFresh || !r.moved[m.Block.ID]
-		delete(r.moved, m.Block.ID)
-		dataBytes += m.Block.Length
+
+	isFresh := false
+	var dataBytes int64
+	for _, member := range group.Members {
+		isFresh = isFresh || !r.moved[member.Block.ID]
+		delete(r.moved, member.Block.ID)
+		dataBytes += member.Block.Length
 	}
 	capacity := group.Parity.Length * int64(group.Data)
 	if 10*capacity <= 11*dataBytes { // see haveSimilarBlockLengths
 		return
 	}
+
 	r.freshSince[parity] = time.Time{}
 	if isFresh {
 		r.freshSince[parity] = now
 		if now.Sub(r.lastFresh) >= maxLullWait {
 			r.lull = 0
 		}
-		r.firstFresh, r.lastFresh = cmp.Or(r.firstFresh, now), now
+		r.firstFresh = cmp.Or(r.firstFresh, now)
+		r.lastFresh = now
 	}
-	q := &r.byWaste[bits.Len64(uint64(capacity-dataBytes))]
-	q.Push(parity)
-	for n := 0; n < 2 && q.Len() > bucketPruneThreshold; n++ {
-		r.rotateQueue(q)
+
+	queue := &r.byWaste[bits.Len64(uint64(capacity-dataBytes))]
+	queue.Push(parity)
+
+	// Check two old entries for each new one, so that groups that have ended do not pile up.
+	for n := 0; n < 2 && queue.Len() > bucketPruneThreshold; n++ {
+		r.rotateQueue(queue)
 	}
 }
 
 // rotateQueue moves the first group of q to the end and returns it, or drops it if it has ended.
 func (r *regrouper) rotateQueue(q *fifo.Queue[dfs.BlockID]) (parity dfs.BlockID, exists bool) {
 	parity = q.Pop()
-	if _, exists = r.freshSince[parity]; exists {
+	_, exists = r.freshSince[parity]
+	if exists {
 		q.Push(parity)
 	}
 	return parity, exists
@@ -137,16 +146,20 @@ type surveyedGroup struct {
 
 // startRegroupingIfDue dissolves the groups that are worth forming again.
 func (g *Groups) startRegroupingIfDue(numCapableNodes int) {
-	r, now, period := &g.regrouper, g.cluster.Now, regroupingPeriods*g.cfg.Idle
+	r := &g.regrouper
+	now := g.cluster.Now
+	period := regroupingPeriods * g.cfg.Idle
 	hasWork := r.isInPass || !r.firstFresh.IsZero()
 	if !hasWork || len(r.dissolving) > 0 || numCapableNodes < 3 || now.Sub(r.lastSurvey) < period {
 		return
 	}
+
 	used, free := g.sumSpace()
 	startsPass := !r.isInPass
 	if startsPass && !g.startPassIfDue(used > usedBytesPerFreeByte*free) {
 		return
 	}
+
 	r.lastSurvey = now
 	byK := g.surveyWastefulGroups(free / 2) // the copies must leave space for writers
 	for _, k := range slices.Sorted(maps.Keys(byK)) {
@@ -155,6 +168,7 @@ func (g *Groups) startRegroupingIfDue(numCapableNodes int) {
 		}
 	}
 	r.isInPass = len(r.dissolving) > 0
+
 	// Only a pass that a lull has started shows, if changes follow, that the lull was too short.
 	if lull := max(r.lull, period); startsPass && r.isInPass && now.Sub(r.lastFresh) >= lull {
 		r.lull = 2 * lull
@@ -164,17 +178,23 @@ func (g *Groups) startRegroupingIfDue(numCapableNodes int) {
 // startPassIfDue starts a pass if the changes have paused for long enough, or the fresh groups have
 // waited too long for that. It reports whether it did.
 func (g *Groups) startPassIfDue(isSpaceShort bool) bool {
-	r, now, period := &g.regrouper, g.cluster.Now, regroupingPeriods*g.cfg.Idle
+	r := &g.regrouper
+	now := g.cluster.Now
+	period := regroupingPeriods * g.cfg.Idle
 	afterChurn := min(r.lastDeletion.Sub(r.firstDeletion)/churnPerLull, maxLullWaitPeriods*g.cfg.Idle)
 	isLull := now.Sub(r.lastFresh) >= max(r.lull, period, afterChurn) && g.pool.isIdle(now, period/2)
 	waited := now.Sub(r.firstFresh)
+
 	switch {
 	case isLull, isSpaceShort && waited >= maxLullWaitPeriods*g.cfg.Idle,
 		waited >= maxLullWait && now.Sub(r.lastDeletion) >= maxLullWait:
-		r.maxCost, r.firstFresh = maxBytesCopiedPerByteFreed, time.Time{}
-		r.firstDeletion, r.lastDeletion = time.Time{}, time.Time{}
+		r.maxCost = maxBytesCopiedPerByteFreed
+		r.firstFresh = time.Time{}
+		r.firstDeletion = time.Time{}
+		r.lastDeletion = time.Time{}
 	case waited >= maxLullWait:
-		r.maxCost, r.firstFresh = maxBytesCopiedUnderChurn, now // the rest still waits for a lull
+		r.maxCost = maxBytesCopiedUnderChurn
+		r.firstFresh = now // the other groups still wait for a lull
 	default:
 		return false
 	}
@@ -199,28 +219,32 @@ func (g *Groups) sumSpace() (used, free int64) {
 // surveyWastefulGroups returns the most wasteful groups, by the size of a full group. Their data
 // blocks have at most maxBytes in total.
 func (g *Groups) surveyWastefulGroups(maxBytes int64) map[int][]surveyedGroup {
-	r, byK, budget := &g.regrouper, map[int][]surveyedGroup{}, maxRegroupedGroups
+	r := &g.regrouper
+	byK := map[int][]surveyedGroup{}
+	budget := maxRegroupedGroups
 	for i := range slices.Backward(r.byWaste[:]) {
 		for n := r.byWaste[i].Len(); n > 0 && budget > 0; n-- {
 			parity, exists := r.rotateQueue(&r.byWaste[i])
 			if !exists {
 				continue
 			}
+
 			budget--
-			s := g.LoadStripe(parity)
-			if s == nil || g.changes.byParity[parity] != nil || !s.IsHealthy() {
+			stripe := g.LoadStripe(parity)
+			if stripe == nil || g.changes.byParity[parity] != nil || !stripe.IsHealthy() {
 				continue
 			}
+
 			since := r.freshSince[parity]
 			group := surveyedGroup{parity: parity, isFresh: !since.IsZero() && !since.After(r.passStart)}
 			var bytes int64
-			for _, m := range s.Parity.Members {
-				group.lengths = append(group.lengths, m.Block.Length)
-				bytes += m.Block.Length
+			for _, member := range stripe.Parity.Members {
+				group.lengths = append(group.lengths, member.Block.Length)
+				bytes += member.Block.Length
 			}
 			if bytes <= maxBytes {
 				maxBytes -= bytes
-				byK[s.Parity.Data] = append(byK[s.Parity.Data], group)
+				byK[stripe.Parity.Data] = append(byK[stripe.Parity.Data], group)
 			}
 		}
 	}
@@ -234,6 +258,7 @@ func selectGroupsToRegroup(groups []surveyedGroup, size int, maxCost int64) (sel
 	slices.SortStableFunc(groups, func(a, b surveyedGroup) int {
 		return cmp.Compare(slices.Max(b.lengths), slices.Max(a.lengths))
 	})
+
 	type run struct {
 		from, to int
 		profit   int64
@@ -247,6 +272,7 @@ func selectGroupsToRegroup(groups []surveyedGroup, size int, maxCost int64) (sel
 			}
 		}
 	}
+
 	slices.SortStableFunc(runs, func(a, b run) int { return cmp.Compare(b.profit, a.profit) })
 	isTaken := make([]bool, len(groups))
 	for _, r := range runs {
@@ -266,12 +292,15 @@ func estimateProfit(groups []surveyedGroup, size int, maxCost int64) (profit int
 	if !slices.ContainsFunc(groups, func(g surveyedGroup) bool { return g.isFresh }) {
 		return 0
 	}
+
 	var lengths []int64
 	var copied int64
 	for _, g := range groups {
 		profit += slices.Max(g.lengths)
 		lengths = append(lengths, g.lengths...)
 	}
+
+	// Each new group takes the longest remaining blocks, and its parity is as long as the first.
 	slices.Sort(lengths)
 	for i, length := range lengths {
 		copied += length
@@ -286,12 +315,13 @@ func estimateProfit(groups []surveyedGroup, size int, maxCost int64) (profit int
 func (g *Groups) beginRegrouping(parity dfs.BlockID) {
 	r := &g.regrouper
 	group, _ := g.log.Group(parity)
-	for _, m := range group.Members {
-		r.moved[m.Block.ID] = true
-		if !g.mustLeaveGroup(m.Block.ID) {
-			g.leavers[m.Block.ID] = leavesToRegroup
+	for _, member := range group.Members {
+		r.moved[member.Block.ID] = true
+		if !g.mustLeaveGroup(member.Block.ID) {
+			g.leavers[member.Block.ID] = leavesToRegroup
 		}
 	}
+
 	r.freshSince[parity] = time.Time{}
 	r.dissolving = append(r.dissolving, parity)
 	r.deadline = g.cluster.Now.Add(g.cluster.PendingTimeout)
@@ -302,7 +332,8 @@ func (g *Groups) beginRegrouping(parity dfs.BlockID) {
 // trackRegrouping notes which groups have been dissolved. If none has for too long, as for lack of
 // space, the others stay as they are.
 func (g *Groups) trackRegrouping() {
-	r, before := &g.regrouper, len(g.regrouper.dissolving)
+	r := &g.regrouper
+	before := len(r.dissolving)
 	r.dissolving = slices.DeleteFunc(r.dissolving, func(parity dfs.BlockID) bool {
 		_, exists := r.freshSince[parity]
 		return !exists
@@ -310,6 +341,7 @@ func (g *Groups) trackRegrouping() {
 	if len(r.dissolving) < before {
 		r.deadline = g.cluster.Now.Add(g.cluster.PendingTimeout)
 	}
+
 	if g.cluster.Now.Before(r.deadline) {
 		return
 	}
@@ -318,16 +350,18 @@ func (g *Groups) trackRegrouping() {
 			g.abandonRegrouping(parity)
 		}
 	}
-	r.dissolving = slices.DeleteFunc(r.dissolving, func(parity dfs.BlockID) bool { return !g.IsChanging(parity) })
+	r.dissolving = slices.DeleteFunc(r.dissolving, func(parity dfs.BlockID) bool {
+		return !g.IsChanging(parity)
+	})
 }
 
 // abandonRegrouping lets the blocks stay that were to leave a group only to be sorted again.
 func (g *Groups) abandonRegrouping(parity dfs.BlockID) {
 	group, _ := g.log.Group(parity)
-	for _, m := range group.Members {
-		delete(g.regrouper.moved, m.Block.ID)
-		if g.leavers[m.Block.ID] == leavesToRegroup {
-			delete(g.leavers, m.Block.ID)
+	for _, member := range group.Members {
+		delete(g.regrouper.moved, member.Block.ID)
+		if g.leavers[member.Block.ID] == leavesToRegroup {
+			delete(g.leavers, member.Block.ID)
 		}
 	}
 	g.replicas.QueueGroupCheck(parity)

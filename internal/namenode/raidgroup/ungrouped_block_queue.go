@@ -80,16 +80,18 @@ type ungroupedBlockBucket struct {
 }
 
 func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, dataPerGroup int) *ungroupedBlockQueue {
-	if q := g.nodes.stateOf(n).findUngroupedBlockQueue(dataPerGroup); q != nil {
-		return q
+	state := g.nodes.stateOf(n)
+	if queue := state.findUngroupedBlockQueue(dataPerGroup); queue != nil {
+		return queue
 	}
-	q := &ungroupedBlockQueue{k: dataPerGroup}
-	g.nodes.stateOf(n).queues = append(g.nodes.stateOf(n).queues, q)
-	if !g.nodes.stateOf(n).listed {
-		g.nodes.stateOf(n).listed = true
+
+	queue := &ungroupedBlockQueue{k: dataPerGroup}
+	state.queues = append(state.queues, queue)
+	if !state.listed {
+		state.listed = true
 		g.parityNodes.list = append(g.parityNodes.list, n)
 	}
-	return q
+	return queue
 }
 
 // findUngroupedBlockQueue returns the queue of blocks waiting for groups of k data blocks, or nil.
@@ -176,24 +178,28 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta protocol.BlockMeta) 
 	if !g.setAwaitingGroupFlag(id, true) {
 		return
 	}
+
 	var buf [8]*planner.Node
 	nodes := g.appendParityCapableHolders(buf[:0], id)
 	if len(nodes) < 2 {
 		g.setAwaitingGroupFlag(id, false)
 		return
 	}
+
 	k := dfs.ParityGroupSize(meta.Policy)
-	h, data := g.chooseParityAndDataNode(id, k, nodes)
-	q := g.getOrCreateUngroupedBlockQueue(h, k)
-	b := q.getOrCreateBucket(data)
-	q.push(b, id)
-	for n := 0; n < 2 && b.ids.Len() > bucketPruneThreshold; n++ {
-		old := q.pop(b)
-		if f, ok := g.log.Block(old); ok && f.Group == 0 {
-			q.push(b, old)
+	parityNode, dataNode := g.chooseParityAndDataNode(id, k, nodes)
+	queue := g.getOrCreateUngroupedBlockQueue(parityNode, k)
+	bucket := queue.getOrCreateBucket(dataNode)
+	queue.push(bucket, id)
+
+	g.pool.lastArrival = g.cluster.Now
+
+	for n := 0; n < 2 && bucket.ids.Len() > bucketPruneThreshold; n++ {
+		old := queue.pop(bucket)
+		if oldMeta, ok := g.log.Block(old); ok && oldMeta.Group == 0 {
+			queue.push(bucket, old)
 		}
 	}
-	g.pool.lastArrival = g.cluster.Now
 }
 
 // bucketPruneThreshold keeps the lists of blocks waiting for a parity group from growing forever on
@@ -228,31 +234,38 @@ const (
 // chooseParityAndDataNode decides which of a block's DataNodes will encode the parity and which
 // will keep the data. It returns the pair reserved when the block was allocated, or else the pair
 // with the lowest cost.
-func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, dataPerGroup int, nodes []*planner.Node) (parityNode, dataNode *planner.Node) {
-	if r, ok := g.reservations.bound[id]; ok {
+func (g *Groups) chooseParityAndDataNode(
+	id dfs.BlockID, dataPerGroup int, nodes []*planner.Node,
+) (parityNode, dataNode *planner.Node) {
+	if reserved, ok := g.reservations.bound[id]; ok {
 		g.releasePlacementReservation(id)
-		if slices.Contains(nodes, r.host) && slices.Contains(nodes, r.data) {
-			return r.host, r.data
+		if slices.Contains(nodes, reserved.host) && slices.Contains(nodes, reserved.data) {
+			return reserved.host, reserved.data
 		}
 	}
-	best := 0.0
-	for _, n := range nodes {
-		q := g.nodes.stateOf(n).findUngroupedBlockQueue(dataPerGroup)
-		for _, d := range nodes {
-			if d == n {
+
+	bestCost := 0.0
+	for _, encoder := range nodes {
+		queue := g.nodes.stateOf(encoder).findUngroupedBlockQueue(dataPerGroup)
+		for _, holder := range nodes {
+			if holder == encoder {
 				continue
 			}
-			score := weightSameDataNode*float64(q.countBlocksOnDataNode(d)) + weightParity*float64(n.Parities+g.nodes.stateOf(n).encodings)
-			if q != nil {
-				score += float64(q.total) / float64(dataPerGroup)
+
+			numParities := encoder.Parities + g.nodes.stateOf(encoder).encodings
+			cost := weightSameDataNode*float64(queue.countBlocksOnDataNode(holder)) +
+				weightParity*float64(numParities)
+			if queue != nil {
+				cost += float64(queue.total) / float64(dataPerGroup)
 			}
-			if q == nil || q.total%dataPerGroup == 0 {
-				score += weightNewGroup
+			if queue == nil || queue.total%dataPerGroup == 0 {
+				cost += weightNewGroup
 			}
-			if parityNode == nil || score < best {
-				parityNode = n
-				dataNode = d
-				best = score
+
+			if parityNode == nil || cost < bestCost {
+				parityNode = encoder
+				dataNode = holder
+				bestCost = cost
 			}
 		}
 	}
@@ -267,23 +280,26 @@ type selectedBlock struct {
 
 // lookUpGroupableBlock returns a block that is waiting for a parity group, and the DataNodes that
 // could keep its replica. It returns no DataNodes if parityNode can no longer compute its parity.
-func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parityNode *planner.Node, dataPerGroup int) (dfs.Block, []*planner.Node) {
-	f, ok := g.log.Block(id)
-	if !ok || !g.isGroupable(id, f, dataPerGroup) {
+func (g *Groups) lookUpGroupableBlock(
+	dst []*planner.Node, id dfs.BlockID, parityNode *planner.Node, dataPerGroup int,
+) (dfs.Block, []*planner.Node) {
+	meta, ok := g.log.Block(id)
+	if !ok || !g.isGroupable(id, meta, dataPerGroup) {
 		return dfs.Block{}, nil
 	}
+
 	nodes := g.appendParityCapableHolders(dst, id)
 	i := slices.Index(nodes, parityNode)
 	if i < 0 {
 		return dfs.Block{}, nil
 	}
-	return dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}, slices.Delete(nodes, i, i+1)
+	return dfs.Block{ID: id, GenStamp: meta.GenStamp, Length: meta.Length}, slices.Delete(nodes, i, i+1)
 }
 
 // isGroupable reports whether a block may join a parity group of the given size.
-func (g *Groups) isGroupable(id dfs.BlockID, f protocol.BlockMeta, dataPerGroup int) bool {
-	return f.State == protocol.BlockCompleted && f.Kind == protocol.BlockOfFile && f.Group == 0 &&
-		dfs.ParityGroupSize(f.Policy) == dataPerGroup
+func (g *Groups) isGroupable(id dfs.BlockID, meta protocol.BlockMeta, dataPerGroup int) bool {
+	return meta.State == protocol.BlockCompleted && meta.Kind == protocol.BlockOfFile && meta.Group == 0 &&
+		dfs.ParityGroupSize(meta.Policy) == dataPerGroup
 }
 
 // maxBucketProbes limits how many queued blocks per DataNode are examined for one parity group.
@@ -301,61 +317,71 @@ type blockSelectionCriteria struct {
 }
 
 // dequeueBlocksForGroup takes blocks on distinct DataNodes from the queue of the DataNode that will
-// encode the parity, to form one parity group. It returns nil if fewer than w.minCount qualify.
+// encode the parity, to form one parity group. It returns nil if fewer than criteria.minCount
+// qualify.
 //
 // DataNodes with the most queued blocks go first. From each, a few blocks are compared to find one
 // close to the target length.
-func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *ungroupedBlockQueue, w blockSelectionCriteria) []selectedBlock {
-	list := slices.Clone(q.buckets)
-	list = slices.DeleteFunc(list, func(b *ungroupedBlockBucket) bool {
+func (g *Groups) dequeueBlocksForGroup(
+	parityNode *planner.Node, queue *ungroupedBlockQueue, criteria blockSelectionCriteria,
+) []selectedBlock {
+	buckets := slices.Clone(queue.buckets)
+	buckets = slices.DeleteFunc(buckets, func(b *ungroupedBlockBucket) bool {
 		return b.ids.Len() == 0 || !b.dataNode.InService() || g.cluster.IsUnreachable(b.dataNode) ||
-			slices.Contains(w.usedNodes, b.dataNode)
+			slices.Contains(criteria.usedNodes, b.dataNode)
 	})
-	if len(list) < w.minCount || w.wantCount == 0 {
+	if len(buckets) < criteria.minCount || criteria.wantCount == 0 {
 		return nil
 	}
-	slices.SortStableFunc(list, func(a, b *ungroupedBlockBucket) int { return b.ids.Len() - a.ids.Len() })
-	if w.targetLength < 0 {
-		w.targetLength = g.longestQueuedBlockLength(list[:min(len(list), 2*w.wantCount)])
+
+	slices.SortStableFunc(buckets, func(a, b *ungroupedBlockBucket) int { return b.ids.Len() - a.ids.Len() })
+	if criteria.targetLength < 0 {
+		criteria.targetLength = g.longestQueuedBlockLength(buckets[:min(len(buckets), 2*criteria.wantCount)])
 	}
-	taken := slices.Clone(w.usedNodes)
-	free := func(n *planner.Node) bool {
-		same := 0
-		for _, t := range taken {
-			if t == n {
+
+	usedNodes := slices.Clone(criteria.usedNodes)
+	isNodeUsable := func(n *planner.Node) bool {
+		onRack := 0
+		for _, used := range usedNodes {
+			if used == n {
 				return false
 			}
-			if t.Rack == n.Rack {
-				same++
+			if used.Rack == n.Rack {
+				onRack++
 			}
 		}
-		return same < g.maxBlocksPerRack(w.groupSize)
+		return onRack < g.maxBlocksPerRack(criteria.groupSize)
 	}
-	var got []selectedBlock
-	for _, b := range list {
-		if len(got) == w.wantCount {
+
+	var selected []selectedBlock
+	for _, bucket := range buckets {
+		if len(selected) == criteria.wantCount {
 			break
 		}
-		if !free(b.dataNode) {
+		if !isNodeUsable(bucket.dataNode) {
 			continue
 		}
-		g.moveClosestLengthBlockFirst(b, w.targetLength)
-		p, ok := g.dequeueGroupableBlock(parityNode, q, b, free)
-		if ok && !slices.ContainsFunc(got, func(o selectedBlock) bool { return o.block.ID == p.block.ID }) {
-			got, taken = append(got, p), append(taken, p.dataNode)
+
+		g.moveClosestLengthBlockFirst(bucket, criteria.targetLength)
+		next, ok := g.dequeueGroupableBlock(parityNode, queue, bucket, isNodeUsable)
+		isDuplicate := func(b selectedBlock) bool { return b.block.ID == next.block.ID }
+		if ok && !slices.ContainsFunc(selected, isDuplicate) {
+			selected = append(selected, next)
+			usedNodes = append(usedNodes, next.dataNode)
 		}
 	}
-	if len(got) < w.minCount {
-		q.requeueUngroupedBlocks(got)
+
+	if len(selected) < criteria.minCount {
+		queue.requeueUngroupedBlocks(selected)
 		return nil
 	}
-	return got
+	return selected
 }
 
 // requeueUngroupedBlocks puts blocks that formed no parity group back into the queue.
-func (q *ungroupedBlockQueue) requeueUngroupedBlocks(list []selectedBlock) {
-	for _, p := range list {
-		q.push(q.getOrCreateBucket(p.dataNode), p.block.ID)
+func (q *ungroupedBlockQueue) requeueUngroupedBlocks(selected []selectedBlock) {
+	for _, b := range selected {
+		q.push(q.getOrCreateBucket(b.dataNode), b.block.ID)
 	}
 }
 
@@ -363,27 +389,28 @@ func (q *ungroupedBlockQueue) requeueUngroupedBlocks(list []selectedBlock) {
 // a parity group.
 func (g *Groups) dequeueGroupableBlock(
 	parityNode *planner.Node,
-	q *ungroupedBlockQueue,
-	b *ungroupedBlockBucket,
+	queue *ungroupedBlockQueue,
+	bucket *ungroupedBlockBucket,
 	isNodeUsable func(*planner.Node) bool,
 ) (selectedBlock, bool) {
 	var buf [8]*planner.Node
-	for n := min(b.ids.Len(), maxBucketProbes); n > 0; n-- {
-		id := q.pop(b)
-		block, nodes := g.lookUpGroupableBlock(buf[:0], id, parityNode, q.k)
+	for n := min(bucket.ids.Len(), maxBucketProbes); n > 0; n-- {
+		id := queue.pop(bucket)
+		block, nodes := g.lookUpGroupableBlock(buf[:0], id, parityNode, queue.k)
 		if len(nodes) == 0 {
 			g.requeueBlockForGrouping(id)
 			continue
 		}
-		if slices.Contains(nodes, b.dataNode) {
-			return selectedBlock{block, b.dataNode}, true
+
+		if slices.Contains(nodes, bucket.dataNode) {
+			return selectedBlock{block, bucket.dataNode}, true
 		}
-		for _, d := range nodes {
-			if isNodeUsable(d) {
-				return selectedBlock{block, d}, true
+		for _, node := range nodes {
+			if isNodeUsable(node) {
+				return selectedBlock{block, node}, true
 			}
 		}
-		q.push(q.getOrCreateBucket(nodes[0]), id)
+		queue.push(queue.getOrCreateBucket(nodes[0]), id)
 	}
 	return selectedBlock{}, false
 }
@@ -408,14 +435,16 @@ func (g *Groups) maxBlocksPerRack(n int) int {
 
 // StopGroupingOnNode stops forming parity groups on a DataNode and reassigns its queued blocks.
 func (g *Groups) StopGroupingOnNode(n *planner.Node) {
-	for _, q := range g.nodes.stateOf(n).queues {
-		for _, b := range q.buckets {
-			if b.ids.Len() > 0 {
-				g.setAsideBlocksForReassignment(q, b)
+	state := g.nodes.stateOf(n)
+	for _, queue := range state.queues {
+		for _, bucket := range queue.buckets {
+			if bucket.ids.Len() > 0 {
+				g.setAsideBlocksForReassignment(queue, bucket)
 			}
 		}
 	}
-	g.nodes.stateOf(n).queues, g.nodes.stateOf(n).partialGroups = nil, nil
+	state.queues = nil
+	state.partialGroups = nil
 }
 
 // setAsideBlocksForReassignment empties a bucket of blocks waiting for a parity group, and sets
@@ -430,12 +459,12 @@ func (g *Groups) setAsideBlocksForReassignment(q *ungroupedBlockQueue, b *ungrou
 // parity, and reports whether more remain.
 func (g *Groups) assignNewParityNodes(budget int) bool {
 	for len(g.needParityNode) > 0 {
-		b := g.needParityNode[0]
-		for ; b.ids.Len() > 0; budget-- {
+		bucket := g.needParityNode[0]
+		for ; bucket.ids.Len() > 0; budget-- {
 			if budget == 0 {
 				return true
 			}
-			g.requeueBlockForGrouping(b.ids.Pop())
+			g.requeueBlockForGrouping(bucket.ids.Pop())
 		}
 		g.needParityNode = g.needParityNode[1:]
 	}
