@@ -45,18 +45,19 @@ func (c *Counts) haveAllReported() bool { return c.Expected > 0 && c.Reported >=
 // startupEndLocked returns when startup safe mode ends if the counts stay as they are. The
 // thresholds must be met.
 func (m *Mode) startupEndLocked() time.Time {
-	c, wait := &m.lastCounts, m.cfg.Extension
+	counts := &m.lastCounts
+	wait := m.cfg.Extension
 	switch {
 	case !m.cfg.IsAdaptive():
-		if c.Total == 0 || c.HasOtherActive {
+		if counts.Total == 0 || counts.HasOtherActive {
 			wait = 0
 		}
-	case c.IsBehind:
-	case c.isNewCluster(), c.haveAllReported():
+	case counts.IsBehind: // the counts cannot be trusted, so wait for the whole extension
+	case counts.isNewCluster(), counts.haveAllReported():
 		wait = 0
-	case c.Live > 0 && 2*c.Live >= c.Expected:
+	case counts.Live > 0 && 2*counts.Live >= counts.Expected:
 		wait = m.cfg.registrationGap
-	case c.Total == 0:
+	case counts.Total == 0:
 		wait = min(wait, MaxCallWait) // as in HDFS, no call fails in an empty namespace
 	}
 	return m.reached.Add(wait)
@@ -64,11 +65,11 @@ func (m *Mode) startupEndLocked() time.Time {
 
 // advanceExtensionLocked ends what is left of the extension after startup safe mode, if it is due.
 func (m *Mode) advanceExtensionLocked(now time.Time) {
-	c := &m.lastCounts
-	if c.isNewCluster() || m.peakLive > 0 && now.Sub(m.reached) >= m.cfg.Extension {
+	counts := &m.lastCounts
+	if counts.isNewCluster() || m.peakLive > 0 && now.Sub(m.reached) >= m.cfg.Extension {
 		m.extended.Store(false)
 	}
-	if !m.extended.Load() || c.haveAllReported() && c.AreLiveExpected {
+	if !m.extended.Load() || counts.haveAllReported() && counts.AreLiveExpected {
 		m.delaysRepairs.Store(false)
 	}
 }
@@ -96,12 +97,14 @@ type Forecast struct {
 func (m *Mode) ForecastEnd() Forecast {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	f := Forecast{Changed: m.changed}
-	if m.startup && !m.manual && m.forceExitReason == "" && m.cfg.Threshold <= 1 {
-		f.MayEndSoon = m.cfg.IsAdaptive() || m.cfg.Extension < MaxCallWait
+
+	forecast := Forecast{Changed: m.changed}
+	isOnlyStartup := m.startup && !m.manual && m.forceExitReason == ""
+	if isOnlyStartup && m.cfg.Threshold <= 1 {
+		forecast.MayEndSoon = m.cfg.IsAdaptive() || m.cfg.Extension < MaxCallWait
 		if !m.reached.IsZero() {
-			f.End = m.startupEndLocked()
+			forecast.End = m.startupEndLocked()
 		}
 	}
-	return f
+	return forecast
 }

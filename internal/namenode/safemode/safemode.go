@@ -102,16 +102,17 @@ func (m *Mode) IncompleteBlockCount(at dfs.TxID, count func() int64) int64 {
 // availability retry the calls that fail for lack of block reports.
 func New(cfg Config, hasHA bool) *Mode {
 	cfg.Threshold = max(cfg.Threshold, 0)
-	s := &Mode{cfg: cfg, retriable: hasHA, changed: make(chan struct{})}
-	s.ReenterStartupSafeMode()
-	return s
+	m := &Mode{cfg: cfg, retriable: hasHA, changed: make(chan struct{})}
+	m.ReenterStartupSafeMode()
+	return m
 }
 
 // ReenterStartupSafeMode turns startup safe mode on again after the namespace was replaced.
 func (m *Mode) ReenterStartupSafeMode() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.startup, m.reached = true, time.Time{}
+	m.startup = true
+	m.reached = time.Time{}
 	m.peakLive = 0
 	m.setExtendedLocked(m.cfg.IsAdaptive())
 	m.updateSafeModeFlagLocked()
@@ -122,17 +123,18 @@ func (m *Mode) ReenterStartupSafeMode() {
 // cover safe mode that was entered for other reasons.
 func (m *Mode) StatusMessageIfStageChanged(now time.Time) string {
 	m.mu.Lock()
-	at := stageNone
+	stage := stageNone
 	if m.startup && m.forceExitReason == "" {
-		at = stageReports
+		stage = stageReports
 		if !m.reached.IsZero() {
-			at = stageExtended
+			stage = stageExtended
 		}
 	}
-	same := at == m.loggedStage
-	m.loggedStage = at
+	isLogged := stage == m.loggedStage
+	m.loggedStage = stage
 	m.mu.Unlock()
-	if same || at == stageNone {
+
+	if isLogged || stage == stageNone {
 		return ""
 	}
 	return m.StatusMessage(now)
@@ -154,18 +156,22 @@ func (m *Mode) IsStartupSafeMode() bool {
 // LeaveIfThresholdsMet checks the block and DataNode counts and reports whether safe mode ended. If
 // a count drops below its threshold during the extension period, the period restarts. It must also
 // be called while IsExtended is true.
-func (m *Mode) LeaveIfThresholdsMet(c Counts, now time.Time) bool {
+func (m *Mode) LeaveIfThresholdsMet(counts Counts, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.lastCounts = c
-	hasGrown := m.extended.Load() && c.Live > m.peakLive
+
+	m.lastCounts = counts
+	hasGrown := m.extended.Load() && counts.Live > m.peakLive
 	if hasGrown {
-		m.peakLive, m.reached = c.Live, now
+		m.peakLive = counts.Live
+		m.reached = now
 	}
+
 	if !m.startup {
 		m.advanceExtensionLocked(now)
 		return false
 	}
+
 	if !m.thresholdsMetLocked() || m.forceExitReason != "" {
 		m.reached = time.Time{}
 		return false
@@ -174,11 +180,14 @@ func (m *Mode) LeaveIfThresholdsMet(c Counts, now time.Time) bool {
 		m.reached = now
 		m.notifyWaitersLocked()
 	}
+
 	// Concurrent callers may pass their times out of order.
 	if end := m.startupEndLocked(); end.After(m.reached) && now.Before(end) {
 		return false
 	}
-	m.startup, m.ended = false, time.Now()
+
+	m.startup = false
+	m.ended = time.Now()
 	m.advanceExtensionLocked(now)
 	m.updateSafeModeFlagLocked()
 	return !m.on.Load()
@@ -188,16 +197,17 @@ func (m *Mode) LeaveIfThresholdsMet(c Counts, now time.Time) bool {
 func (m *Mode) blockReportProgress() (reported, needed int64, ended time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return min(m.lastCounts.Safe, m.requiredReportedBlockCount()), m.requiredReportedBlockCount(), m.ended
+	needed = m.requiredBlockCountLocked()
+	return min(m.lastCounts.Safe, needed), needed, m.ended
 }
 
-// requiredReportedBlockCount returns the number of blocks that must be reported.
-func (m *Mode) requiredReportedBlockCount() int64 {
+// requiredBlockCountLocked returns the number of blocks that must be reported.
+func (m *Mode) requiredBlockCountLocked() int64 {
 	return int64(float64(m.lastCounts.Total) * m.cfg.Threshold)
 }
 
 func (m *Mode) thresholdsMetLocked() bool {
-	return m.lastCounts.Safe >= m.requiredReportedBlockCount() && m.lastCounts.Live >= m.cfg.MinDatanodes
+	return m.lastCounts.Safe >= m.requiredBlockCountLocked() && m.lastCounts.Live >= m.cfg.MinDatanodes
 }
 
 func (m *Mode) updateSafeModeFlagLocked() {
@@ -287,8 +297,9 @@ func (m *Mode) NewAwaitingReportsError(path, msg string) error {
 }
 
 // ForceExitAdvice is the remedy if the DataNodes report state that is newer than the edit log.
-const ForceExitAdvice = "Check that no other NameNode of this cluster is running, and that the right disks hold the name directories, " +
-	"then restart the NameNode. Only if the newer directory is lost, give up its changes: run fs dfsadmin -safemode forceExit."
+const ForceExitAdvice = "Check that no other NameNode of this cluster is running, " +
+	"and that the right disks hold the name directories, then restart the NameNode. " +
+	"Only if the newer directory is lost, give up its changes: run fs dfsadmin -safemode forceExit."
 
 // StatusMessage describes why safe mode is on and what will end it.
 func (m *Mode) StatusMessage(now time.Time) string {
@@ -308,7 +319,7 @@ func (m *Mode) StatusMessage(now time.Time) string {
 	switch c := &m.lastCounts; {
 	case c.Total > 0 || m.reached.IsZero():
 		fmt.Fprintf(&b, "%d of %d blocks are reported, %d are needed (threshold %.4f). ",
-			c.Safe, c.Total, m.requiredReportedBlockCount(), m.cfg.Threshold)
+			c.Safe, c.Total, m.requiredBlockCountLocked(), m.cfg.Threshold)
 	case c.IsBehind:
 		b.WriteString("Safe mode lets the NameNode catch up with the edit log. ")
 	default:
@@ -317,9 +328,11 @@ func (m *Mode) StatusMessage(now time.Time) string {
 	if m.cfg.MinDatanodes > 0 {
 		fmt.Fprintf(&b, "%d DataNodes are live, %d are needed. ", m.lastCounts.Live, m.cfg.MinDatanodes)
 	}
+
 	if m.reached.IsZero() {
-		b.WriteString("It ends automatically once that is reached. Start every DataNode that is not running, and check that all " +
-			"their disks are mounted. To continue without them, run fs dfsadmin -safemode leave.")
+		b.WriteString("It ends automatically once that is reached. " +
+			"Start every DataNode that is not running, and check that all their disks are mounted. " +
+			"To continue without them, run fs dfsadmin -safemode leave.")
 	} else {
 		left := max(0, m.startupEndLocked().Sub(now))
 		fmt.Fprintf(&b, "It ends automatically in %d seconds.", int64(left.Seconds()))

@@ -24,6 +24,14 @@ const (
 	phaseCount
 )
 
+// phaseNames holds the name and the description of each phase.
+var phaseNames = [phaseCount]struct{ name, description string }{
+	phaseImage:      {"LoadingFsImage", "Loading fsimage"},
+	phaseEdits:      {"LoadingEdits", "Loading edits"},
+	phaseCheckpoint: {"SavingCheckpoint", "Saving checkpoint"},
+	phaseSafeMode:   {"SafeMode", "Safe mode"},
+}
+
 // StartupProgress tracks a NameNode's startup, like the HDFS class of that name. It can be read
 // before the NameNode exists. The zero value is ready to use.
 type StartupProgress struct {
@@ -34,21 +42,23 @@ type StartupProgress struct {
 }
 
 // RecordLoadProgress records the journal's progress in loading the image or replaying the log.
-func (s *StartupProgress) RecordLoadProgress(p journal.Progress) {
+func (s *StartupProgress) RecordLoadProgress(progress journal.Progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at := phaseEdits
-	if p.Image != "" {
-		at = phaseImage
+
+	index := phaseEdits
+	if progress.Image != "" {
+		index = phaseImage
 	}
-	s.enterPhaseLocked(at)
-	x := &s.phases[at]
-	if p.Image != x.File {
-		x.Done = 0 // the newest fsimage was corrupt, so another is being loaded
+	s.enterPhaseLocked(index)
+
+	phase := &s.phases[index]
+	if progress.Image != phase.File {
+		phase.Done = 0 // the newest fsimage was corrupt, so another is being loaded
 	}
-	x.File = p.Image
-	x.Done = max(x.Done, p.Done)
-	x.Total = p.Total
+	phase.File = progress.Image
+	phase.Done = max(phase.Done, progress.Done)
+	phase.Total = progress.Total
 }
 
 // enterPhaseLocked starts a phase and ends all earlier ones.
@@ -60,7 +70,8 @@ func (s *StartupProgress) enterPhaseLocked(phase int) {
 			p.Began = now
 		}
 		if p.Ended.IsZero() {
-			p.Ended, p.Done = now, p.Total
+			p.Ended = now
+			p.Done = p.Total
 		}
 	}
 	if s.phases[phase].Began.IsZero() {
@@ -80,14 +91,16 @@ func (s *StartupProgress) EnterSafeModePhase(m *Mode) {
 func (s *StartupProgress) Phases() []Phase {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := append([]Phase(nil), s.phases[:]...)
-	for i, names := range [phaseCount][2]string{{"LoadingFsImage", "Loading fsimage"}, {"LoadingEdits", "Loading edits"},
-		{"SavingCheckpoint", "Saving checkpoint"}, {"SafeMode", "Safe mode"}} {
-		out[i].Name, out[i].Description = names[0], names[1]
+
+	phases := append([]Phase(nil), s.phases[:]...)
+	for i, names := range phaseNames {
+		phases[i].Name = names.name
+		phases[i].Description = names.description
 	}
+
 	if s.mode != nil {
-		p := &out[phaseSafeMode]
+		p := &phases[phaseSafeMode]
 		p.Done, p.Total, p.Ended = s.mode.blockReportProgress()
 	}
-	return out
+	return phases
 }
