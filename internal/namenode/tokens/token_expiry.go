@@ -27,30 +27,36 @@ func (m *Manager) RemoveExpired(ctx context.Context) (more bool) {
 	if m == nil {
 		return false
 	}
-	s, now := &m.sweep, m.node.NowMillis()
-	if len(s.expired) == 0 && now >= s.next {
-		s.next = now + sweepInterval.Milliseconds()
+
+	sweep := &m.sweep
+	now := m.node.NowMillis()
+	if len(sweep.expired) == 0 && now >= sweep.next {
+		sweep.next = now + sweepInterval.Milliseconds()
 		m.limits.forgetAllowances()
 		m.node.ForEachSetting(settingPrefix, func(name, value string) bool {
 			if parseExpiry(value) < now {
-				s.expired = append(s.expired, name)
+				sweep.expired = append(sweep.expired, name)
 			}
 			return true
 		})
 	}
-	if len(s.expired) == 0 {
+	if len(sweep.expired) == 0 {
 		return false
 	}
+
 	m.changeMu.Lock()
 	defer m.changeMu.Unlock()
-	n := min(len(s.expired), sweepBatchSize)
+	batchSize := min(len(sweep.expired), sweepBatchSize)
 	var wg sync.WaitGroup
-	for _, name := range s.expired[:n] {
-		if end := m.lookupExpiry(name); end != 0 && end < now { // the token may have been renewed since the scan
-			wg.Go(func() { _ = m.node.SetClusterSetting(ctx, "remove delegation token", name, "") }) // on failure, the next scan finds the token again
+	for _, name := range sweep.expired[:batchSize] {
+		// The token may have been renewed since the scan.
+		if expiry := m.lookupExpiry(name); expiry != 0 && expiry < now {
+			// On failure, the next scan finds the token again.
+			wg.Go(func() { _ = m.node.SetClusterSetting(ctx, "remove delegation token", name, "") })
 		}
 	}
 	wg.Wait()
-	s.expired = s.expired[n:]
-	return len(s.expired) > 0
+
+	sweep.expired = sweep.expired[batchSize:]
+	return len(sweep.expired) > 0
 }

@@ -33,18 +33,20 @@ type allowance struct {
 
 // reserveToken returns an error if the owner has too many tokens for another.
 func (m *Manager) reserveToken(owner string, nowMillis int64) error {
-	l := &m.limits
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	a := l.allowances[owner]
-	if a.remaining <= 0 && nowMillis-a.counted >= recountInterval.Milliseconds() {
-		a = allowance{remaining: l.maxTokens - m.countTokensOfOwner(owner), counted: nowMillis}
+	limits := &m.limits
+	limits.mu.Lock()
+	defer limits.mu.Unlock()
+
+	allowed := limits.allowances[owner]
+	if allowed.remaining <= 0 && nowMillis-allowed.counted >= recountInterval.Milliseconds() {
+		allowed = allowance{remaining: limits.maxTokens - m.countTokensOfOwner(owner), counted: nowMillis}
 	}
-	a.remaining--
-	l.allowances[owner] = a
-	if a.remaining < 0 {
+	allowed.remaining--
+	limits.allowances[owner] = allowed
+
+	if allowed.remaining < 0 {
 		return dfs.Errorf(dfs.Other, "%s has reached the limit of %d delegation tokens. Cancel the "+
-			"unused ones, or wait until they expire.", owner, l.maxTokens)
+			"unused ones, or wait until they expire.", owner, limits.maxTokens)
 	}
 	return nil
 }
@@ -55,8 +57,9 @@ func (m *Manager) countTokensOfOwner(owner string) (count int) {
 	// group of three bytes independently of the rest.
 	head := (&token.Delegation{Owner: owner}).Encode()[:(2+len(owner))/3*3]
 	m.node.ForEachSetting(issuedTokenSettingName(head), func(name, _ string) bool {
-		identifier, _ := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(name, tokenPrefix)) // a bad one does not parse
-		if d, err := token.ParseDelegationIdentifier(identifier); err == nil && d.Owner == owner {
+		// A name that cannot be decoded yields an identifier that does not parse.
+		identifier, _ := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(name, tokenPrefix))
+		if id, err := token.ParseDelegationIdentifier(identifier); err == nil && id.Owner == owner {
 			count++
 		}
 		return true

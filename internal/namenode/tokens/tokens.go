@@ -96,12 +96,14 @@ func New(cfg Config, node Host) *Manager {
 		return nil
 	}
 	return &Manager{
-		cfg: cfg.WithDefaults(), node: node,
+		cfg:    cfg.WithDefaults(),
+		node:   node,
 		limits: ownerLimits{maxTokens: maxTokensPerOwner, allowances: map[string]allowance{}},
 	}
 }
 
-var errTokensDisabled = dfs.Errorf(dfs.InvalidToken, "delegation tokens are not issued with simple authentication")
+var errTokensDisabled = dfs.Errorf(dfs.InvalidToken,
+	"delegation tokens are not issued with simple authentication")
 
 // masterKey is a secret that signs tokens.
 type masterKey struct {
@@ -131,8 +133,8 @@ func RedactMasterKey(name, value string) string {
 // or 0.
 func parseExpiry(value string) int64 {
 	word, _, _ := strings.Cut(value, " ")
-	end, _ := strconv.ParseInt(word, 10, 64)
-	return end
+	expiryMillis, _ := strconv.ParseInt(word, 10, 64)
+	return expiryMillis
 }
 
 // lookupExpiry returns the expiry of a token or key, or 0 if it is unknown.
@@ -148,32 +150,44 @@ func (m *Manager) lookupExpiry(settingName string) (expiryMillis int64) {
 
 // newestMasterKeyWithPrefix returns the newest master key that is stored under a name with the
 // given prefix, or the zero key if there is none.
-func (m *Manager) newestMasterKeyWithPrefix(prefix string) (k masterKey) {
+func (m *Manager) newestMasterKeyWithPrefix(prefix string) (key masterKey) {
 	m.node.ForEachSetting(prefix, func(name, value string) bool {
 		var secret string
-		if _, err := fmt.Sscanf(name+" "+value, keyPrefix+"%d %d %d %s", &k.id, &k.expiry, &k.signUntil, &secret); err == nil {
-			k.secret, _ = base64.StdEncoding.DecodeString(secret) // this package encoded the secret, so it is valid base64
+		_, err := fmt.Sscanf(name+" "+value, keyPrefix+"%d %d %d %s",
+			&key.id, &key.expiry, &key.signUntil, &secret)
+		if err == nil {
+			// This package encoded the secret, so it is valid base64.
+			key.secret, _ = base64.StdEncoding.DecodeString(secret)
 		}
 		return true
 	})
-	return k
+	return key
 }
 
 // getOrCreateSigningKey returns the master key that signs new tokens, creating one if needed.
 func (m *Manager) getOrCreateSigningKey(ctx context.Context, nowMillis int64) (masterKey, error) {
-	if k := m.newestMasterKeyWithPrefix(keyPrefix); nowMillis < k.signUntil {
-		return k, nil
+	if key := m.newestMasterKeyWithPrefix(keyPrefix); nowMillis < key.signUntil {
+		return key, nil
 	}
+
+	// Check again under the lock, because another call may have created a key meanwhile.
 	m.changeMu.Lock()
 	defer m.changeMu.Unlock()
-	k := m.newestMasterKeyWithPrefix(keyPrefix)
-	if nowMillis < k.signUntil {
-		return k, nil
+	key := m.newestMasterKeyWithPrefix(keyPrefix)
+	if nowMillis < key.signUntil {
+		return key, nil
 	}
-	k = masterKey{id: k.id + 1, signUntil: nowMillis + m.cfg.KeyInterval.Milliseconds(), secret: make([]byte, 32)}
-	k.expiry = k.signUntil + m.cfg.MaxLifetime.Milliseconds()
-	_, _ = rand.Read(k.secret) // crypto/rand.Read never fails
-	return k, m.node.SetClusterSetting(ctx, "issue delegation token", masterKeySettingName(k.id), k.settingValue())
+
+	key = masterKey{
+		id:        key.id + 1,
+		signUntil: nowMillis + m.cfg.KeyInterval.Milliseconds(),
+		secret:    make([]byte, 32),
+	}
+	key.expiry = key.signUntil + m.cfg.MaxLifetime.Milliseconds()
+	_, _ = rand.Read(key.secret) // crypto/rand.Read never fails
+
+	name := masterKeySettingName(key.id)
+	return key, m.node.SetClusterSetting(ctx, "issue delegation token", name, key.settingValue())
 }
 
 func (k masterKey) settingValue() string {
@@ -196,7 +210,8 @@ func TokenSetting(d *token.Delegation, expiryMillis int64) (key, value string) {
 // error message.
 func (m *Manager) requireKerberos(c *protocol.Caller, pastParticiple string) error {
 	if m.cfg.Kerberos && (c.Auth == nil || c.Auth.Method != protocol.AuthKerberos) {
-		return dfs.Errorf(dfs.Other, "Delegation Token can be %s only with kerberos or web authentication", pastParticiple)
+		return dfs.Errorf(dfs.Other,
+			"Delegation Token can be %s only with kerberos or web authentication", pastParticiple)
 	}
 	return nil
 }
@@ -210,132 +225,143 @@ func (m *Manager) Issue(ctx context.Context, c *protocol.Caller, renewer string)
 	if m == nil {
 		return nil, nil
 	}
-	d := token.Delegation{Owner: c.User, RealUser: c.RealUser, Issued: m.node.NowMillis()}
-	defer func() { m.node.LogAuditEntry(c, "getDelegationToken", describeTokenForAudit(&d), err) }()
+
+	id := token.Delegation{Owner: c.User, RealUser: c.RealUser, Issued: m.node.NowMillis()}
+	defer func() { m.node.LogAuditEntry(c, "getDelegationToken", describeTokenForAudit(&id), err) }()
 	if err := m.requireKerberos(c, "issued"); err != nil {
 		return nil, err
 	}
+
 	if c.Auth != nil && c.RealUser == "" {
-		d.Owner = c.Auth.Principal
+		id.Owner = c.Auth.Principal
 	} else if c.Auth != nil && c.Auth.Method == protocol.AuthKerberos {
-		d.RealUser = c.Auth.Principal
+		id.RealUser = c.Auth.Principal
 	}
+
 	if len(renewer) > maxRenewerNameLen {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "the renewer's name has %d bytes, over the limit of %d", len(renewer), maxRenewerNameLen)
-	} else if renewer != "" {
-		if d.Renewer, err = m.cfg.ShortName(renewer); err != nil {
+		return nil, dfs.Errorf(dfs.IllegalArgument,
+			"the renewer's name has %d bytes, over the limit of %d", len(renewer), maxRenewerNameLen)
+	}
+	if renewer != "" {
+		if id.Renewer, err = m.cfg.ShortName(renewer); err != nil {
 			return nil, err
 		}
 	}
-	key, err := m.getOrCreateSigningKey(ctx, d.Issued)
+
+	key, err := m.getOrCreateSigningKey(ctx, id.Issued)
 	if err != nil {
 		return nil, err
 	}
-	if err := m.reserveToken(d.Owner, d.Issued); err != nil {
+	if err := m.reserveToken(id.Owner, id.Issued); err != nil {
 		return nil, err
 	}
-	d.MaxDate = min(d.Issued+m.cfg.MaxLifetime.Milliseconds(), key.expiry)
-	d.KeyID = key.id
-	d.Sequence = m.sequence.Add(1) & 0x7fffffff
-	t := &dfs.Token{Identifier: d.Encode(), Kind: token.KindDelegation}
-	t.Password = token.Sign(key.secret, t.Identifier)
-	if _, err := m.storeNewTokenExpiry(ctx, "issue delegation token", t, &d, d.Issued); err != nil {
+
+	id.MaxDate = min(id.Issued+m.cfg.MaxLifetime.Milliseconds(), key.expiry)
+	id.KeyID = key.id
+	id.Sequence = m.sequence.Add(1) & 0x7fffffff
+	tok := &dfs.Token{Identifier: id.Encode(), Kind: token.KindDelegation}
+	tok.Password = token.Sign(key.secret, tok.Identifier)
+	if _, err := m.storeNewTokenExpiry(ctx, "issue delegation token", tok, &id, id.Issued); err != nil {
 		return nil, err
 	}
-	return t, nil
+	return tok, nil
 }
 
-func describeTokenForAudit(d *token.Delegation) string {
-	return fmt.Sprintf("%s token %d for %s with renewer %s", token.KindDelegation, d.Sequence, hadooprpc.ShortUserName(d.Owner), d.Renewer)
+func describeTokenForAudit(id *token.Delegation) string {
+	return fmt.Sprintf("%s token %d for %s with renewer %s",
+		token.KindDelegation, id.Sequence, hadooprpc.ShortUserName(id.Owner), id.Renewer)
 }
 
+// storeNewTokenExpiry durably extends a token by the renew interval, but not past its maximum date.
 func (m *Manager) storeNewTokenExpiry(
-	ctx context.Context,
-	operation string,
-	t *dfs.Token,
-	d *token.Delegation,
-	nowMillis int64,
+	ctx context.Context, operation string, tok *dfs.Token, id *token.Delegation, nowMillis int64,
 ) (expiryMillis int64, err error) {
-	expiryMillis = min(d.MaxDate, nowMillis+m.cfg.RenewInterval.Milliseconds())
-	return expiryMillis, m.node.SetClusterSetting(ctx, operation, issuedTokenSettingName(t.Identifier), strconv.FormatInt(expiryMillis, 10))
+	expiryMillis = min(id.MaxDate, nowMillis+m.cfg.RenewInterval.Milliseconds())
+	name := issuedTokenSettingName(tok.Identifier)
+	return expiryMillis, m.node.SetClusterSetting(ctx, operation, name, strconv.FormatInt(expiryMillis, 10))
 }
 
 // parseTokenToRenewOrCancel parses a token's identifier. It fails on a standby NameNode.
-func (m *Manager) parseTokenToRenewOrCancel(t *dfs.Token) (*token.Delegation, error) {
+func (m *Manager) parseTokenToRenewOrCancel(tok *dfs.Token) (*token.Delegation, error) {
 	if m == nil {
 		return nil, errTokensDisabled
 	}
 	if err := m.node.CheckActive(); err != nil {
 		return nil, err
 	}
-	return token.ParseDelegationIdentifier(t.Identifier)
+	return token.ParseDelegationIdentifier(tok.Identifier)
 }
 
 // Renew extends a token by the renew interval and returns its new expiry in Unix milliseconds. Only
 // the token's renewer may call it.
-func (m *Manager) Renew(ctx context.Context, c *protocol.Caller, t *dfs.Token) (expiryMillis int64, err error) {
-	d, err := m.parseTokenToRenewOrCancel(t)
+func (m *Manager) Renew(
+	ctx context.Context, c *protocol.Caller, tok *dfs.Token,
+) (expiryMillis int64, err error) {
+	id, err := m.parseTokenToRenewOrCancel(tok)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { m.node.LogAuditEntry(c, "renewDelegationToken", describeTokenForAudit(d), err) }()
+
+	defer func() { m.node.LogAuditEntry(c, "renewDelegationToken", describeTokenForAudit(id), err) }()
 	if err := m.requireKerberos(c, "renewed"); err != nil {
 		return 0, err
 	}
+
 	m.changeMu.Lock()
 	defer m.changeMu.Unlock()
-	now, key := m.node.NowMillis(), m.newestMasterKeyWithPrefix(masterKeySettingName(d.KeyID))
+	now := m.node.NowMillis()
+	key := m.newestMasterKeyWithPrefix(masterKeySettingName(id.KeyID))
+
 	switch {
-	case d.MaxDate < now:
-		return 0, dfs.Errorf(
-			dfs.InvalidToken,
+	case id.MaxDate < now:
+		return 0, dfs.Errorf(dfs.InvalidToken,
 			"%s tried to renew an expired token (%s) max expiration date: %s currentTime: %s",
-			c.User,
-			d,
-			formatHadoopDate(d.MaxDate),
-			formatHadoopDate(now),
-		)
-	case d.Renewer == "":
-		return 0, dfs.Errorf(dfs.Permission, "%s tried to renew a token (%s) without a renewer", c.User, d)
-	case d.Renewer != c.User:
-		return 0, dfs.Errorf(dfs.Permission, "%s tries to renew a token (%s) with non-matching renewer %s", c.User, d, d.Renewer)
+			c.User, id, formatHadoopDate(id.MaxDate), formatHadoopDate(now))
+	case id.Renewer == "":
+		return 0, dfs.Errorf(dfs.Permission, "%s tried to renew a token (%s) without a renewer", c.User, id)
+	case id.Renewer != c.User:
+		return 0, dfs.Errorf(dfs.Permission,
+			"%s tries to renew a token (%s) with non-matching renewer %s", c.User, id, id.Renewer)
 	case key.secret == nil:
-		return 0, dfs.Errorf(
-			dfs.InvalidToken,
-			"Unable to find master key for keyId=%d from cache. Failed to renew an unexpired token (%s) with sequenceNumber=%d",
-			d.KeyID,
-			d,
-			d.Sequence,
-		)
-	case !hmac.Equal(t.Password, token.Sign(key.secret, t.Identifier)):
-		return 0, dfs.Errorf(dfs.Permission, "%s is trying to renew a token (%s) with wrong password", c.User, d)
-	case m.lookupExpiry(issuedTokenSettingName(t.Identifier)) == 0:
-		return 0, dfs.Errorf(dfs.InvalidToken, "Renewal request for unknown token (%s)", d)
+		return 0, dfs.Errorf(dfs.InvalidToken,
+			"Unable to find master key for keyId=%d from cache. "+
+				"Failed to renew an unexpired token (%s) with sequenceNumber=%d",
+			id.KeyID, id, id.Sequence)
+	case !hmac.Equal(tok.Password, token.Sign(key.secret, tok.Identifier)):
+		return 0, dfs.Errorf(dfs.Permission,
+			"%s is trying to renew a token (%s) with wrong password", c.User, id)
+	case m.lookupExpiry(issuedTokenSettingName(tok.Identifier)) == 0:
+		return 0, dfs.Errorf(dfs.InvalidToken, "Renewal request for unknown token (%s)", id)
 	}
-	return m.storeNewTokenExpiry(ctx, "renew delegation token", t, d, now)
+	return m.storeNewTokenExpiry(ctx, "renew delegation token", tok, id, now)
 }
 
 // Cancel revokes a token. Only its owner and its renewer may call it. As in HDFS, connections that
 // were opened with the token stay open.
-func (m *Manager) Cancel(ctx context.Context, c *protocol.Caller, t *dfs.Token) (err error) {
-	d, err := m.parseTokenToRenewOrCancel(t)
+func (m *Manager) Cancel(ctx context.Context, c *protocol.Caller, tok *dfs.Token) (err error) {
+	id, err := m.parseTokenToRenewOrCancel(tok)
 	if err != nil {
 		return err
 	}
-	defer func() { m.node.LogAuditEntry(c, "cancelDelegationToken", describeTokenForAudit(d), err) }()
-	if owner, err := m.cfg.ShortName(d.Owner); (err != nil || owner != c.User) && d.Renewer != c.User {
+
+	defer func() { m.node.LogAuditEntry(c, "cancelDelegationToken", describeTokenForAudit(id), err) }()
+	owner, nameErr := m.cfg.ShortName(id.Owner)
+	isOwner := nameErr == nil && owner == c.User
+	if !isOwner && id.Renewer != c.User {
 		who := c.User
 		if c.Auth != nil && c.RealUser == "" {
 			who = c.Auth.Principal
 		}
-		return dfs.Errorf(dfs.Permission, "%s is not authorized to cancel the token (%s)", who, d)
+		return dfs.Errorf(dfs.Permission, "%s is not authorized to cancel the token (%s)", who, id)
 	}
+
 	m.changeMu.Lock()
 	defer m.changeMu.Unlock()
-	if m.lookupExpiry(issuedTokenSettingName(t.Identifier)) == 0 {
-		return dfs.Errorf(dfs.InvalidToken, "Token not found (%s)", d)
+	name := issuedTokenSettingName(tok.Identifier)
+	if m.lookupExpiry(name) == 0 {
+		return dfs.Errorf(dfs.InvalidToken, "Token not found (%s)", id)
 	}
-	return m.node.SetClusterSetting(ctx, "cancel delegation token", issuedTokenSettingName(t.Identifier), "")
+	return m.node.SetClusterSetting(ctx, "cancel delegation token", name, "")
 }
 
 // LookupTokenOwner returns the owner and the expected password of a valid token. For an invalid one
@@ -345,29 +371,33 @@ func (m *Manager) LookupTokenOwner(identifier []byte) (none hadooprpc.TokenOwner
 	if m == nil {
 		return none, errTokensDisabled
 	}
-	d, err := token.ParseDelegationIdentifier(identifier)
+	id, err := token.ParseDelegationIdentifier(identifier)
 	if err != nil {
 		return none, err
 	}
+
 	notActive := m.node.CheckActive() // check before the token lookup, which could be stale on a standby
 	now := m.node.NowMillis()
-	end := m.lookupExpiry(issuedTokenSettingName(identifier))
-	key := m.newestMasterKeyWithPrefix(masterKeySettingName(d.KeyID))
+	expiry := m.lookupExpiry(issuedTokenSettingName(identifier))
+	key := m.newestMasterKeyWithPrefix(masterKeySettingName(id.KeyID))
+
 	switch {
-	case now <= end && key.secret != nil:
-		return hadooprpc.TokenOwner{User: d.Owner, RealUser: d.RealUser, Password: token.Sign(key.secret, identifier), Kind: token.KindDelegation}, nil
+	case now <= expiry && key.secret != nil:
+		return hadooprpc.TokenOwner{
+			User:     id.Owner,
+			RealUser: id.RealUser,
+			Password: token.Sign(key.secret, identifier),
+			Kind:     token.KindDelegation,
+		}, nil
 	case notActive != nil:
 		return none, dfs.Errorf(dfs.Standby, "Operation category READ is not supported in state standby")
-	case end == 0:
-		return none, dfs.Errorf(dfs.InvalidToken, "Token for real user: %s, can't be found in cache", d.RealUser)
+	case expiry == 0:
+		return none, dfs.Errorf(dfs.InvalidToken,
+			"Token for real user: %s, can't be found in cache", id.RealUser)
 	}
-	return none, dfs.Errorf(
-		dfs.InvalidToken,
+	return none, dfs.Errorf(dfs.InvalidToken,
 		"Token %s has expired, current time: %s expected renewal time: %s",
-		d.RealUser,
-		formatHadoopDate(now),
-		formatHadoopDate(end),
-	)
+		id.RealUser, formatHadoopDate(now), formatHadoopDate(expiry))
 }
 
 // Verify checks a token and its password, and returns the caller that it identifies. It returns the
@@ -380,8 +410,10 @@ func (m *Manager) Verify(t *dfs.Token) (c protocol.Caller, err error) {
 	if !hmac.Equal(t.Password, owner.Password) {
 		return c, dfs.Errorf(dfs.InvalidToken, "token can't be verified: its password doesn't match")
 	}
+
 	c.Auth = &protocol.AuthInfo{Method: protocol.AuthToken, Principal: owner.User, Token: t}
-	if c.User, err = m.cfg.ShortName(owner.User); err == nil && owner.RealUser != "" {
+	c.User, err = m.cfg.ShortName(owner.User)
+	if err == nil && owner.RealUser != "" {
 		c.RealUser, err = m.cfg.ShortName(owner.RealUser)
 	}
 	return c, err
