@@ -67,11 +67,20 @@ type Emptier struct {
 }
 
 // New returns an Emptier that acts as the given superuser.
-func New(cfg Config, tree Tree, zones ListZonesFunc, superuser string, log *slog.Logger, now time.Time) *Emptier {
+func New(
+	cfg Config, tree Tree, zones ListZonesFunc, superuser string, log *slog.Logger, now time.Time,
+) *Emptier {
 	if cfg.Checkpoint <= 0 || cfg.Checkpoint > cfg.Interval {
 		cfg.Checkpoint = cfg.Interval
 	}
-	e := &Emptier{cfg: cfg, tree: tree, zones: zones, caller: &protocol.Caller{User: superuser, Context: "trash emptier"}, log: log}
+
+	e := &Emptier{
+		cfg:    cfg,
+		tree:   tree,
+		zones:  zones,
+		caller: &protocol.Caller{User: superuser, Context: "trash emptier"},
+		log:    log,
+	}
 	if cfg.Interval > 0 {
 		e.nextRound = e.nextCheckpointTime(now)
 	}
@@ -88,10 +97,13 @@ func (e *Emptier) nextCheckpointTime(now time.Time) time.Time {
 // EmptyNextBatch empties the trash of the next batch of users, if that is due, and reports whether
 // more remain. wallClock is called at the start of each pass over all users, for the time by which
 // trash checkpoints are named and expired.
-func (e *Emptier) EmptyNextBatch(ctx context.Context, now time.Time, wallClock func(context.Context, time.Time) time.Time) (more bool) {
+func (e *Emptier) EmptyNextBatch(
+	ctx context.Context, now time.Time, wallClock func(context.Context, time.Time) time.Time,
+) (more bool) {
 	if e.cfg.Interval <= 0 {
 		return false
 	}
+
 	if e.roundTime.IsZero() {
 		if now.Before(e.nextRound) {
 			return false
@@ -100,6 +112,7 @@ func (e *Emptier) EmptyNextBatch(ctx context.Context, now time.Time, wallClock f
 		e.lastHome = ""
 		e.nextRound = e.nextCheckpointTime(now)
 	}
+
 	homes, err := e.tree.Listing(e.caller, e.cfg.Homes, e.lastHome, false)
 	if err != nil || homes == nil || len(homes.Entries) == 0 {
 		if err != nil {
@@ -108,6 +121,7 @@ func (e *Emptier) EmptyNextBatch(ctx context.Context, now time.Time, wallClock f
 		e.emptyZoneAndSnapshotTrash(ctx)
 		return false
 	}
+
 	more = homes.Remaining > 0 || len(homes.Entries) > homesPerStep
 	for _, home := range homes.Entries[:min(len(homes.Entries), homesPerStep)] {
 		e.lastHome = home.Name
@@ -116,6 +130,7 @@ func (e *Emptier) EmptyNextBatch(ctx context.Context, now time.Time, wallClock f
 			e.log.Warn("trash: skipped in this round", "path", root, "err", err)
 		}
 	}
+
 	if !more {
 		e.emptyZoneAndSnapshotTrash(ctx)
 	}
@@ -125,17 +140,20 @@ func (e *Emptier) EmptyNextBatch(ctx context.Context, now time.Time, wallClock f
 // emptyZoneAndSnapshotTrash empties the trash of encryption zones and snapshottable directories.
 func (e *Emptier) emptyZoneAndSnapshotTrash(ctx context.Context) {
 	defer func() { e.roundTime = time.Time{} }()
+
 	for after, more := dfs.InodeID(0), true; more; {
 		var zones []dfs.EncryptionZone
 		var err error
-		if zones, more, err = e.zones(e.caller, after); err != nil {
+		zones, more, err = e.zones(e.caller, after)
+		if err != nil {
 			e.log.Warn("trash: cannot list encryption zones", "err", err)
 		}
-		for _, z := range zones {
-			after = z.ID
-			e.emptyAllUsersTrashUnder(ctx, z.Path)
+		for _, zone := range zones {
+			after = zone.ID
+			e.emptyAllUsersTrashUnder(ctx, zone.Path)
 		}
 	}
+
 	if !e.cfg.Snapshots {
 		return
 	}
@@ -143,8 +161,8 @@ func (e *Emptier) emptyZoneAndSnapshotTrash(ctx context.Context) {
 	if err != nil {
 		e.log.Warn("trash: cannot list snapshottable directories", "err", err)
 	}
-	for _, d := range dirs {
-		e.emptyAllUsersTrashUnder(ctx, d.Path())
+	for _, dir := range dirs {
+		e.emptyAllUsersTrashUnder(ctx, dir.Path())
 	}
 }
 
@@ -153,8 +171,8 @@ func (e *Emptier) emptyAllUsersTrashUnder(ctx context.Context, dir string) {
 	root := path.Join(dir, trashDirName)
 	for after, more := "", true; more; {
 		users, err := e.tree.Listing(e.caller, root, after, false)
-		for k := 0; err == nil && users != nil && k < len(users.Entries); k++ {
-			after = users.Entries[k].Name
+		for i := 0; err == nil && users != nil && i < len(users.Entries); i++ {
+			after = users.Entries[i].Name
 			err = e.emptyUserTrash(ctx, path.Join(root, after))
 		}
 		if err != nil {
@@ -166,10 +184,11 @@ func (e *Emptier) emptyAllUsersTrashUnder(ctx context.Context, dir string) {
 
 // emptyUserTrash deletes one user's expired checkpoints and creates a new one.
 func (e *Emptier) emptyUserTrash(ctx context.Context, root string) error {
-	st, err := e.tree.FileInfo(e.caller, root, false)
-	if err != nil || st == nil || st.Type != dfs.TypeDirectory {
+	status, err := e.tree.FileInfo(e.caller, root, false)
+	if err != nil || status == nil || status.Type != dfs.TypeDirectory {
 		return err
 	}
+
 	hasCurrent := false // whether .Trash/Current exists
 	for after := ""; ; {
 		page, err := e.tree.Listing(e.caller, root, after, false)
@@ -188,6 +207,7 @@ func (e *Emptier) emptyUserTrash(ctx context.Context, root string) error {
 			break
 		}
 	}
+
 	if !hasCurrent {
 		return nil
 	}
@@ -197,14 +217,15 @@ func (e *Emptier) emptyUserTrash(ctx context.Context, root string) error {
 // deleteCheckpointIfExpired deletes a checkpoint that is older than the trash interval.
 func (e *Emptier) deleteCheckpointIfExpired(ctx context.Context, root, name string) error {
 	fullPath := path.Join(root, name)
-	made, ok := parseCheckpointTime(name, e.cfg.Zone)
+	createdAt, ok := parseCheckpointTime(name, e.cfg.Zone)
 	switch {
 	case !ok && !e.cfg.CleanRoot:
 		e.log.Warn("trash: not a checkpoint, skipped", "path", fullPath)
 		return nil
-	case ok && e.roundTime.Sub(made) <= e.cfg.Interval:
+	case ok && e.roundTime.Sub(createdAt) <= e.cfg.Interval:
 		return nil
 	}
+
 	_, err := e.tree.Delete(ctx, e.caller, fullPath, true)
 	if err == nil {
 		e.log.Info("trash: removed", "path", fullPath)
@@ -217,16 +238,16 @@ func (e *Emptier) deleteCheckpointIfExpired(ctx context.Context, root, name stri
 func (e *Emptier) createCheckpoint(ctx context.Context, root string) error {
 	name := e.roundTime.In(e.cfg.Zone).Format(checkpointLayout)
 	target := path.Join(root, name)
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		err := e.tree.Rename2(ctx, e.caller, path.Join(root, currentDirName), target, protocol.RenameOptions{})
 		if err == nil {
 			e.log.Info("trash: checkpoint created", "path", target)
 			return nil
 		}
-		if !dfs.Is(err, dfs.AlreadyExists) || try > maxNameAttempts {
+		if !dfs.Is(err, dfs.AlreadyExists) || attempt > maxNameAttempts {
 			return err
 		}
-		target = path.Join(root, name+"-"+strconv.Itoa(try))
+		target = path.Join(root, name+"-"+strconv.Itoa(attempt))
 	}
 }
 
