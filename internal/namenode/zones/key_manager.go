@@ -84,15 +84,17 @@ func (k *KeyManager) NewZone(ctx context.Context, keyName string) (Zone, error) 
 	if keyName == "" {
 		return Zone{}, dfs.Errorf(dfs.Other, "Must specify a key name when creating an encryption zone")
 	}
+
 	fairqueue.StepAside(ctx)
-	m, err := k.Server.Metadata(ctx, keyName)
+	metadata, err := k.Server.Metadata(ctx, keyName)
 	if err != nil {
 		return Zone{}, k.recordKMSFailure(err, "describe a key", keyName)
 	}
-	suite := map[string]uint32{kms.AES: dfs.SuiteAES, "SM4/CTR/NoPadding": dfs.SuiteSM4}[m.Cipher]
+	suite := map[string]uint32{kms.AES: dfs.SuiteAES, "SM4/CTR/NoPadding": dfs.SuiteSM4}[metadata.Cipher]
 	if suite == 0 {
-		return Zone{}, dfs.Errorf(dfs.RuntimeIllegal, "Invalid cipher suite name: %s", m.Cipher)
+		return Zone{}, dfs.Errorf(dfs.RuntimeIllegal, "Invalid cipher suite name: %s", metadata.Cipher)
 	}
+
 	k.invalidateEDEKCache(keyName) // cached EDEKs may belong to a deleted key of the same name
 	_, err = k.NextFileEDEK(ctx, keyName)
 	return Zone{Suite: suite, Protocol: dfs.CryptoProtocol, Key: keyName}, err
@@ -101,15 +103,17 @@ func (k *KeyManager) NewZone(ctx context.Context, keyName string) (Zone, error) 
 // NextFileEDEK returns a never-used encrypted key for a new file, encoded for protocol.FileKeyXAttr.
 func (k *KeyManager) NextFileEDEK(ctx context.Context, keyName string) (string, error) {
 	for {
-		if w, ok := k.popCachedEDEK(keyName); ok {
-			return string(fileKey{w.Key.Material, w.IV, w.Version}.marshal()), nil
+		if edek, ok := k.popCachedEDEK(keyName); ok {
+			return string(fileKey{edek.Key.Material, edek.IV, edek.Version}.marshal()), nil
 		}
+
 		fairqueue.StepAside(ctx)
 		// Many callers share this KMS request, so it must outlive the first caller's context.
+		refill := func() (any, error) { return nil, k.refillEDEKCache(context.WithoutCancel(ctx), keyName) }
 		select {
-		case r := <-k.fetching.DoChan(keyName, func() (any, error) { return nil, k.refillEDEKCache(context.WithoutCancel(ctx), keyName) }):
-			if r.Err != nil {
-				return "", r.Err
+		case result := <-k.fetching.DoChan(keyName, refill):
+			if result.Err != nil {
+				return "", result.Err
 			}
 		case <-ctx.Done():
 			return "", &dfs.Error{Kind: dfs.Canceled, Err: ctx.Err()}
@@ -117,16 +121,17 @@ func (k *KeyManager) NextFileEDEK(ctx context.Context, keyName string) (string, 
 	}
 }
 
-func (k *KeyManager) popCachedEDEK(keyName string) (w kms.Wrapped, ok bool) {
+func (k *KeyManager) popCachedEDEK(keyName string) (edek kms.Wrapped, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	s := k.cache[keyName]
-	if len(s.keys) == 0 || time.Since(s.fetchedAt) > edekCacheTTL {
+
+	cached := k.cache[keyName]
+	if len(cached.keys) == 0 || time.Since(cached.fetchedAt) > edekCacheTTL {
 		delete(k.cache, keyName)
-		return w, false
+		return edek, false
 	}
-	k.cache[keyName] = cachedEDEKs{s.keys[1:], s.fetchedAt}
-	return s.keys[0], true
+	k.cache[keyName] = cachedEDEKs{cached.keys[1:], cached.fetchedAt}
+	return cached.keys[0], true
 }
 
 func (k *KeyManager) refillEDEKCache(ctx context.Context, keyName string) error {
@@ -134,6 +139,7 @@ func (k *KeyManager) refillEDEKCache(ctx context.Context, keyName string) error 
 	if err != nil {
 		return k.recordKMSFailure(err, "generate keys for files", keyName)
 	}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.cache[keyName] = cachedEDEKs{keys, time.Now()}

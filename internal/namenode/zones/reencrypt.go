@@ -50,13 +50,15 @@ func (k *KeyManager) RunReencryption(ctx context.Context) {
 	ticker := time.NewTicker(retryInterval)
 	defer ticker.Stop()
 	for {
-		for f := k.nextZoneToReencrypt(0); f.ID != 0 && ctx.Err() == nil; f = k.nextZoneToReencrypt(f.ID) {
-			k.running.Store(uint64(f.ID))
-			if err := k.reencryptZone(ctx, f); err != nil && ctx.Err() == nil {
-				k.Log.Warn("re-encryption paused", "key", f.Key, "for", retryInterval, "err", err)
+		zone := k.nextZoneToReencrypt(0)
+		for ; zone.ID != 0 && ctx.Err() == nil; zone = k.nextZoneToReencrypt(zone.ID) {
+			k.running.Store(uint64(zone.ID))
+			if err := k.reencryptZone(ctx, zone); err != nil && ctx.Err() == nil {
+				k.Log.Warn("re-encryption paused", "key", zone.Key, "for", retryInterval, "err", err)
 			}
 			k.running.Store(0)
 		}
+
 		select {
 		case <-k.wake:
 		case <-ticker.C:
@@ -70,9 +72,9 @@ func (k *KeyManager) RunReencryption(ctx context.Context) {
 func (k *KeyManager) nextZoneToReencrypt(after dfs.InodeID) (found ResolvedZone) {
 	k.Lock.Lock()
 	defer k.Lock.Unlock()
-	ForEachZone(k.Tree, after, func(f ResolvedZone, _ *namespace.ResolvedPath) bool {
-		if f.isReencryptionPending() {
-			found = f
+	ForEachZone(k.Tree, after, func(zone ResolvedZone, _ *namespace.ResolvedPath) bool {
+		if zone.isReencryptionPending() {
+			found = zone
 		}
 		return found.ID == 0
 	})
@@ -89,71 +91,93 @@ type reencryptionPass struct {
 	failures int64         // failed files in this pass; the next pass retries them
 }
 
-func (k *KeyManager) reencryptZone(ctx context.Context, f ResolvedZone) error {
-	k.invalidateEDEKCache(f.Key)
-	for p := (reencryptionPass{ResolvedZone: f}); !p.done; {
+func (k *KeyManager) reencryptZone(ctx context.Context, zone ResolvedZone) error {
+	k.invalidateEDEKCache(zone.Key)
+	for pass := (reencryptionPass{ResolvedZone: zone}); !pass.done; {
 		if k.Paused() {
 			return nil
 		}
-		p.files, p.keys = p.files[:0], p.keys[:0]
-		for !p.done && len(p.files) < filesPerBatch && ctx.Err() == nil {
-			k.collectFilesToReencrypt(&p)
+
+		pass.files = pass.files[:0]
+		pass.keys = pass.keys[:0]
+		for !pass.done && len(pass.files) < filesPerBatch && ctx.Err() == nil {
+			k.collectFilesToReencrypt(&pass)
 		}
-		done, err := k.reencryptBatch(ctx, &p)
+
+		numReencrypted, err := k.reencryptBatch(ctx, &pass)
 		if err != nil {
 			return err
 		}
-		if proceed, err := k.commitReencryptionProgress(ctx, &p, done); !proceed {
+		if proceed, err := k.commitReencryptionProgress(ctx, &pass, numReencrypted); !proceed {
 			return err
 		}
 	}
 	return nil
 }
 
-// collectFilesToReencrypt resumes scanning the zone, and adds to p the files whose encrypted keys
+// collectFilesToReencrypt resumes scanning the zone, and adds to pass the files whose encrypted keys
 // (EDEKs) use an old version of the zone's key.
-func (k *KeyManager) collectFilesToReencrypt(p *reencryptionPass) {
+func (k *KeyManager) collectFilesToReencrypt(pass *reencryptionPass) {
 	k.Lock.Lock()
 	defer k.Lock.Unlock()
+
 	seen := 0
-	p.done = true
-	k.Tree.ForEachXAttrList(p.nextID, func(id uint64, list []dfs.XAttr) bool {
+	pass.done = true
+	k.Tree.ForEachXAttrList(pass.nextID, func(id uint64, list []dfs.XAttr) bool {
 		seen++
-		if seen > inodesPerLockHold || len(p.files) == filesPerBatch {
-			p.nextID, p.done = id, false
+		if seen > inodesPerLockHold || len(pass.files) == filesPerBatch {
+			pass.nextID = id
+			pass.done = false
 			return false
 		}
+
 		value, _ := inode.FindRawXAttr(list, protocol.FileKeyXAttr)
 		key, err := parseFileKey(value)
-		if err == nil && key.version != p.Reencryption.KeyVersion && k.Tree.FindEncryptionZone(dfs.InodeID(id)) == p.ID {
-			p.files = append(p.files, dfs.InodeID(id))
-			p.keys = append(p.keys, kms.Wrapped{Version: key.version, IV: key.iv, Key: kms.Version{Version: "EEK", Material: key.wrapped}})
+		hasOldKey := err == nil && key.version != pass.Reencryption.KeyVersion
+		if hasOldKey && k.Tree.FindEncryptionZone(dfs.InodeID(id)) == pass.ID {
+			pass.files = append(pass.files, dfs.InodeID(id))
+			pass.keys = append(pass.keys, kms.Wrapped{
+				Version: key.version,
+				IV:      key.iv,
+				Key:     kms.Version{Version: "EEK", Material: key.wrapped},
+			})
 		}
 		return true
 	})
 }
 
-// reencryptBatch has the KMS re-encrypt the EDEKs that p has collected. It writes the new EDEKs to
-// the edit log and returns their number.
-func (k *KeyManager) reencryptBatch(ctx context.Context, p *reencryptionPass) (numReencrypted int64, err error) {
-	if len(p.files) == 0 {
+// reencryptBatch has the KMS re-encrypt the EDEKs that pass has collected. It writes the new EDEKs
+// to the edit log and returns their number.
+func (k *KeyManager) reencryptBatch(
+	ctx context.Context, pass *reencryptionPass,
+) (numReencrypted int64, err error) {
+	if len(pass.files) == 0 {
 		return 0, ctx.Err()
 	}
-	keys, err := k.Server.ReencryptEDEKs(ctx, p.Key, p.keys)
+
+	keys, err := k.Server.ReencryptEDEKs(ctx, pass.Key, pass.keys)
 	if dfs.Is(err, dfs.Unavailable) || dfs.Is(err, dfs.Canceled) {
 		return 0, err
 	}
 	if err != nil {
-		_ = k.recordKMSFailure(err, "re-encrypt keys", p.Key) // the failure is reported in the re-encryption status
-		p.failures += int64(len(p.files))
+		// The re-encryption status reports the failure.
+		_ = k.recordKMSFailure(err, "re-encrypt keys", pass.Key)
+		pass.failures += int64(len(pass.files))
 		return 0, nil
 	}
+
 	var group errgroup.Group
 	group.SetLimit(maxConcurrentEdits)
-	for i, w := range keys {
+	for i, edek := range keys {
 		group.Go(func() error {
-			_, err := k.Propose(ctx, &op.SetXAttr{Head: op.Head{Time: k.NowMillis()}, Target: p.files[i], Flags: op.XAttrReplace,
-				Space: dfs.XAttrRaw, Name: protocol.FileKeyXAttr, Value: fileKey{w.Key.Material, w.IV, w.Version}.marshal()})
+			_, err := k.Propose(ctx, &op.SetXAttr{
+				Head:   op.Head{Time: k.NowMillis()},
+				Target: pass.files[i],
+				Flags:  op.XAttrReplace,
+				Space:  dfs.XAttrRaw,
+				Name:   protocol.FileKeyXAttr,
+				Value:  fileKey{edek.Key.Material, edek.IV, edek.Version}.marshal(),
+			})
 			if dfs.Is(err, dfs.Conflict) { // the file was deleted meanwhile, so skip it
 				return nil
 			}
@@ -165,36 +189,45 @@ func (k *KeyManager) reencryptBatch(ctx context.Context, p *reencryptionPass) (n
 
 // commitReencryptionProgress writes a zone's re-encryption progress to the edit log. proceed is
 // false if the re-encryption was canceled or the zone deleted.
-func (k *KeyManager) commitReencryptionProgress(ctx context.Context, p *reencryptionPass, numReencrypted int64) (proceed bool, err error) {
+func (k *KeyManager) commitReencryptionProgress(
+	ctx context.Context, pass *reencryptionPass, numReencrypted int64,
+) (proceed bool, err error) {
 	for ctx.Err() == nil {
-		o := k.newReencryptionProgressOp(p, numReencrypted)
-		if o == nil {
+		edit := k.newReencryptionProgressOp(pass, numReencrypted)
+		if edit == nil {
 			return false, nil
 		}
 		// If the re-encryption was canceled meanwhile, the edit fails with dfs.Conflict instead of
 		// overwriting the cancellation.
-		if _, err := k.Propose(ctx, o); !dfs.Is(err, dfs.Conflict) {
+		if _, err := k.Propose(ctx, edit); !dfs.Is(err, dfs.Conflict) {
 			return err == nil, err
 		}
 	}
 	return false, ctx.Err()
 }
 
-func (k *KeyManager) newReencryptionProgressOp(p *reencryptionPass, numReencrypted int64) *op.SetXAttr {
+func (k *KeyManager) newReencryptionProgressOp(pass *reencryptionPass, numReencrypted int64) *op.SetXAttr {
 	k.Lock.Lock()
 	defer k.Lock.Unlock()
-	root, ok := k.Tree.Inode(p.ID)
+
+	root, ok := k.Tree.Inode(pass.ID)
 	if !ok {
 		return nil
 	}
-	z := zoneRootedAt(k.Tree, &root)
-	if !z.isReencryptionPending() || z.Reencryption.Submitted != p.Reencryption.Submitted || z.Reencryption.KeyVersion != p.Reencryption.KeyVersion {
+	zone := zoneRootedAt(k.Tree, &root)
+	if !zone.isReencryptionPending() {
 		return nil
 	}
-	z.Reencryption.Files += numReencrypted
-	z.Reencryption.Failures = p.failures
-	if p.done {
-		z.Reencryption.Completed = k.NowMillis()
+	current, started := zone.Reencryption, pass.Reencryption
+	if current.Submitted != started.Submitted || current.KeyVersion != started.KeyVersion {
+		return nil // another request has replaced the one that this pass serves
 	}
-	return z.NewSetXAttrOp(op.Head{Time: k.NowMillis(), Auth: k.Tree.PathPermissionHash(&root)}, p.ID)
+
+	zone.Reencryption.Files += numReencrypted
+	zone.Reencryption.Failures = pass.failures
+	if pass.done {
+		zone.Reencryption.Completed = k.NowMillis()
+	}
+	head := op.Head{Time: k.NowMillis(), Auth: k.Tree.PathPermissionHash(&root)}
+	return zone.NewSetXAttrOp(head, pass.ID)
 }

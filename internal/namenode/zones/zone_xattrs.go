@@ -24,33 +24,42 @@ var errMalformed = errors.New("it is not in HDFS's format")
 
 // ParseZone decodes HDFS's ZoneEncryptionInfoProto. It returns an error if the value is malformed.
 func ParseZone(value []byte) (Zone, error) {
-	var m securitypb.Zone
-	if m.UnmarshalVT(value) != nil || m.GetSuite() == 0 || m.GetProtocol() == 0 || m.GetKey() == "" {
+	var msg securitypb.Zone
+	if msg.UnmarshalVT(value) != nil || msg.GetSuite() == 0 || msg.GetProtocol() == 0 || msg.GetKey() == "" {
 		return Zone{}, errMalformed
 	}
-	z := Zone{Suite: m.GetSuite(), Protocol: m.GetProtocol(), Key: m.GetKey()}
-	if r := m.Reencryption; r != nil {
-		z.Reencryption = &dfs.Reencryption{
-			KeyVersion: r.GetKeyVersion(), Submitted: r.GetSubmitted(), Canceled: r.GetCanceled(),
-			Files: r.GetFiles(), Failures: r.GetFailures(), Completed: r.GetCompleted(),
+
+	zone := Zone{Suite: msg.GetSuite(), Protocol: msg.GetProtocol(), Key: msg.GetKey()}
+	if r := msg.Reencryption; r != nil {
+		zone.Reencryption = &dfs.Reencryption{
+			KeyVersion: r.GetKeyVersion(),
+			Submitted:  r.GetSubmitted(),
+			Canceled:   r.GetCanceled(),
+			Files:      r.GetFiles(),
+			Failures:   r.GetFailures(),
+			Completed:  r.GetCompleted(),
 		}
 	}
-	return z, nil
+	return zone, nil
 }
 
 // Marshal encodes z as HDFS's ZoneEncryptionInfoProto.
 func (z Zone) Marshal() []byte {
-	m := securitypb.Zone{Suite: &z.Suite, Protocol: &z.Protocol, Key: &z.Key}
+	msg := securitypb.Zone{Suite: &z.Suite, Protocol: &z.Protocol, Key: &z.Key}
 	if r := z.Reencryption; r != nil {
-		m.Reencryption = &securitypb.Zone_Reencryption{
-			KeyVersion: &r.KeyVersion, Submitted: &r.Submitted, Canceled: &r.Canceled,
-			Files: &r.Files, Failures: &r.Failures,
+		msg.Reencryption = &securitypb.Zone_Reencryption{
+			KeyVersion: &r.KeyVersion,
+			Submitted:  &r.Submitted,
+			Canceled:   &r.Canceled,
+			Files:      &r.Files,
+			Failures:   &r.Failures,
 		}
 		if r.Completed != 0 {
-			m.Reencryption.Completed = &r.Completed
+			msg.Reencryption.Completed = &r.Completed
 		}
 	}
-	b, _ := m.MarshalVT() // fails only for a missing required field
+
+	b, _ := msg.MarshalVT() // fails only for a missing required field
 	return b
 }
 
@@ -66,15 +75,15 @@ type fileKey struct {
 }
 
 func parseFileKey(value []byte) (fileKey, error) {
-	var m securitypb.FileKey
-	if m.UnmarshalVT(value) != nil || len(m.Wrapped) == 0 || len(m.Iv) == 0 || m.GetKeyVersion() == "" {
+	var msg securitypb.FileKey
+	if msg.UnmarshalVT(value) != nil || len(msg.Wrapped) == 0 || len(msg.Iv) == 0 || msg.GetKeyVersion() == "" {
 		return fileKey{}, errMalformed
 	}
-	return fileKey{m.Wrapped, m.Iv, m.GetKeyVersion()}, nil
+	return fileKey{msg.Wrapped, msg.Iv, msg.GetKeyVersion()}, nil
 }
 
 func (k fileKey) marshal() []byte {
-	m := securitypb.FileKey{Wrapped: k.wrapped, Iv: k.iv, KeyVersion: &k.version}
-	b, _ := m.MarshalVT() // fails only for a missing required field
+	msg := securitypb.FileKey{Wrapped: k.wrapped, Iv: k.iv, KeyVersion: &k.version}
+	b, _ := msg.MarshalVT() // fails only for a missing required field
 	return b
 }
