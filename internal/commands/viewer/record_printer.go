@@ -119,7 +119,7 @@ func toPrintableStruct(record reflect.Value) printableValue {
 		case field.Name == "Replication" && value.CanUint() && value.Uint()&uint64(inode.Striped) != 0:
 			v.addField("ECPolicy", uint8(value.Uint()))
 		case field.Type == reflect.TypeFor[protocol.BlockDigest]() && value.IsZero():
-		// Omit an unset SHA-256.
+			// Omit an unset SHA-256.
 		case field.Name == "ID" && record.Type() == reflect.TypeFor[inode.BlockRecord]():
 			v.addField(field.Name, int64(value.Uint()))
 		case field.Name == "Action" && actionNames[record.Type()] != nil:
