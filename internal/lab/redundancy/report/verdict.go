@@ -16,17 +16,18 @@ import (
 // over the whole plausible range of the failure rates.
 const (
 	oneMachineVerdict = "On one machine, use hardware-style RAID-5, and keep backups. An array " +
-		"survives a disk, and the software schemes need more machines."
+		"survives the loss of a disk, and the software schemes need more machines."
 
 	oneRackVerdict = "On three to five machines in one rack, use three replicas, and keep a " +
-		"backup elsewhere. They survive two machines, and no scheme is expected to lose less. " +
-		"What remains is mostly the loss of the rack, which no scheme survives."
+		"backup elsewhere. Three replicas survive the loss of two machines, and no scheme is " +
+		"expected to lose less data. The remaining risk is mostly the loss of the rack, which no " +
+		"scheme survives."
 
 	defaultVerdict = "On 12 machines in 6 racks, use software redundancy. An array does not " +
-		"survive its machine: parity across machines takes the same space, and is expected to " +
-		"lose at least 30 times less data. Two replicas on arrays do survive a machine, but " +
-		"erasure coding (RS-6-3) is expected to lose less, and stores large files in 60% of the " +
-		"space."
+		"survive the loss of its machine. Parity across machines takes the same space, and is " +
+		"expected to lose at least 30 times less data. Two replicas on arrays do survive the loss " +
+		"of a machine, but erasure coding (RS-6-3) is expected to lose less data, and stores " +
+		"large files in 60% of the space."
 )
 
 // ratiosIntroduction replaces the verdict for other clusters. The ratios and winners follow it.
