@@ -23,18 +23,24 @@ const (
 
 // refillBallast brings d's ballast to its full size, if the disk is filling up but has the space.
 func (s *store) refillBallast(d *nameDir) {
-	u, err := s.opt.FS.Usage(d.path)
-	if err != nil || !d.isFull.Load() && u.Free >= min(u.Capacity/2, minFreeBytes) {
+	usage, err := s.opt.FS.Usage(d.path)
+	if err != nil {
 		return
 	}
+	hasAmpleSpace := usage.Free >= min(usage.Capacity/2, minFreeBytes)
+	if !d.isFull.Load() && hasAmpleSpace {
+		return
+	}
+
 	name := path.Join(d.path, ballastFile)
-	e, _ := s.opt.FS.Stat(name) // a missing file is empty
-	missing := min(u.Capacity/32, maxBallastBytes) - e.Size
-	if u.Free < max(0, missing)+2*ballastStep {
+	ballast, _ := s.opt.FS.Stat(name) // a missing file is empty
+	missing := min(usage.Capacity/32, maxBallastBytes) - ballast.Size
+	if usage.Free < max(0, missing)+2*ballastStep {
 		return
 	}
+
 	// After an error, the next check tries again.
-	if missing <= 0 || writeRandomBytes(s.opt.FS, name, e.Size, missing) == nil {
+	if missing <= 0 || writeRandomBytes(s.opt.FS, name, ballast.Size, missing) == nil {
 		d.isFull.Store(false)
 	}
 }
@@ -48,6 +54,7 @@ func writeRandomBytes(fsys vfs.FS, name string, offset, count int64) error {
 	if err != nil {
 		return err
 	}
+
 	data := make([]byte, count)
 	_, _ = rand.Read(data) // it never fails
 	_, err = f.WriteAt(data, offset)
@@ -61,13 +68,16 @@ func (s *store) releaseBallast(d *nameDir) bool {
 		return false
 	}
 	defer f.Close()
+
 	size, err := f.Size()
 	// A journaling file system reuses the space only once the truncation is durable.
 	if err != nil || size == 0 || f.Truncate(max(0, size-ballastStep)) != nil || f.Sync() != nil {
 		return false
 	}
+
 	if !d.isFull.Swap(true) {
-		s.opt.Logger.Warn("a name directory's disk is full; the edit log uses its reserved space", "dir", d.path)
+		s.opt.Logger.Warn("a name directory's disk is full; the edit log uses its reserved space",
+			"dir", d.path)
 	}
 	return true
 }
@@ -80,22 +90,24 @@ func (s *store) makeSpaceForSmallFiles(d *nameDir) {
 }
 
 // FullDirs returns the directories whose log has had to use its reserved space, and whose disks
-// have been too full to reserve it again. all reports whether no other working directory has a log.
+// have been too full to reserve it again. all reports whether every working log directory is among
+// them.
 func (s *store) FullDirs() (dirs []string, all bool) {
 	if !slices.ContainsFunc(s.dirs, func(d *nameDir) bool { return d.isFull.Load() }) {
 		return nil, false
 	}
-	logs := 0
+
+	logDirs := 0
 	status := s.Stats().Dirs
 	for _, d := range s.dirs {
-		isWorking := func(st DirStats) bool { return st.Dir == d.path && st.Alive }
+		isWorking := func(stats DirStats) bool { return stats.Dir == d.path && stats.Alive }
 		if !d.role.holdsLog() || !slices.ContainsFunc(status, isWorking) {
 			continue
 		}
-		logs++
+		logDirs++
 		if d.isFull.Load() {
 			dirs = append(dirs, d.path)
 		}
 	}
-	return dirs, logs > 0 && len(dirs) == logs
+	return dirs, logDirs > 0 && len(dirs) == logDirs
 }

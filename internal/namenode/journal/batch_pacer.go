@@ -42,11 +42,12 @@ func (p *batchPacer) waitForMoreProposals(q *proposalQueue, timeout time.Duratio
 		p.skipBatches--
 		return
 	}
-	had, got := q.waitForProposals(p.expectedCallers, min(timeout, maxPacingDelay), p.timer)
-	if had > 0 && got < p.expectedCallers && got-had < (p.expectedCallers-had)/2 {
+
+	before, after := q.waitForProposals(p.expectedCallers, min(timeout, maxPacingDelay), p.timer)
+	if before > 0 && after < p.expectedCallers && after-before < (p.expectedCallers-before)/2 {
 		p.skipBatches = 16
 	}
-	if had > 0 {
+	if before > 0 {
 		p.lastCommitTime = 0 // do not wait for proposals again until a batch is committed
 	}
 }

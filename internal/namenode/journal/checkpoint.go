@@ -51,7 +51,8 @@ const checkpointRetryDelay = time.Minute
 // runCheckpointer takes automatic and requested checkpoints, one at a time.
 func (s *store) runCheckpointer() {
 	defer s.workers.Done()
-	var failed time.Time
+
+	var lastFailure time.Time
 	var tick <-chan time.Time
 	if s.opt.CheckpointInterval > 0 {
 		ticker := time.NewTicker(s.opt.CheckpointInterval)
@@ -65,7 +66,7 @@ func (s *store) runCheckpointer() {
 			return
 		case <-tick:
 		case <-s.checkpoints.due:
-			if time.Since(failed) < checkpointRetryDelay {
+			if time.Since(lastFailure) < checkpointRetryDelay {
 				continue // too soon after a failed checkpoint; a later batch will retry
 			}
 		case req := <-s.checkpoints.requests:
@@ -75,7 +76,7 @@ func (s *store) runCheckpointer() {
 		}
 
 		if _, err := s.checkpoint(); err != nil {
-			failed = time.Now()
+			lastFailure = time.Now()
 			s.opt.Logger.Error("checkpoint failed", "err", err)
 		}
 	}
@@ -93,6 +94,7 @@ func (s *store) Checkpoint(ctx context.Context) (dfs.TxID, error) {
 	case <-ctx.Done():
 		return 0, fmt.Errorf("journal: checkpoint not started: %w", ctx.Err())
 	}
+
 	select {
 	case <-req.done:
 		return req.txid, req.err
@@ -104,20 +106,21 @@ func (s *store) Checkpoint(ctx context.Context) (dfs.TxID, error) {
 // checkpoint rolls the log, saves an image, purges old files and restores failed directories.
 func (s *store) checkpoint() (dfs.TxID, error) {
 	start := time.Now()
-	at := s.rollLogAndCaptureState()
-	if at.err != nil {
-		return 0, at.err
+	view := s.rollLogAndCaptureState()
+	if view.err != nil {
+		return 0, view.err
 	}
 
-	if at.snap != nil {
+	if view.snap != nil {
 		s.purgeImagesIfDiskFull()
-		result, err := s.writeImages(at)
-		s.stats.recordCheckpoint(at.txid, start, result.Bytes, err)
+		result, err := s.writeImages(view)
+		s.stats.recordCheckpoint(view.txid, start, result.Bytes, err)
 		if err != nil {
 			return 0, err
 		}
-		s.checkpoints.lastImageTxID.Store(uint64(at.txid))
-		s.opt.Logger.Info("checkpoint written", "txid", at.txid, "bytes", result.Bytes, "took", time.Since(start))
+		s.checkpoints.lastImageTxID.Store(uint64(view.txid))
+		s.opt.Logger.Info("checkpoint written",
+			"txid", view.txid, "bytes", result.Bytes, "took", time.Since(start))
 	}
 
 	active, failed := s.activeAndFailedDirs()
@@ -133,7 +136,7 @@ func (s *store) checkpoint() (dfs.TxID, error) {
 			s.unlockFailedDir(d)
 		}
 	}
-	return at.txid, nil
+	return view.txid, nil
 }
 
 // rollLogAndCaptureState rolls the log and takes a view of the state. Both steps run in one call on
@@ -150,6 +153,7 @@ func (s *store) rollLogAndCaptureState() checkpointView {
 	if !ok {
 		return checkpointView{err: errClosed}
 	}
+
 	return <-result
 }
 
@@ -159,48 +163,50 @@ func (s *store) writeImages(view checkpointView) (fsimage.Result, error) {
 	defer view.snap.Release()
 
 	info := s.imageInfo(view)
-	in, _ := s.activeAndFailedDirs()
-	var errs []error
-	var from *nameDir
-	var result fsimage.Result
-	opt := fsimage.WriteOptions{Parallel: 1} // limit the fsimage encoder's CPUs, so that clients are still served
+	active, _ := s.activeAndFailedDirs()
+
+	// Limit the fsimage encoder's CPUs, so that clients are still served.
+	opt := fsimage.WriteOptions{Parallel: 1}
 	if s.checkpoints.final.Load() {
 		opt.Parallel = runtime.GOMAXPROCS(0)
 	}
 
-	for _, d := range in {
+	var errs []error
+	var source *nameDir // the first directory that has the image
+	var result fsimage.Result
+	for _, d := range active {
 		if !d.role.holdsImages() {
 			continue
 		}
 
 		var err error
-		if from == nil {
+		if source == nil {
 			result, err = fsimage.Write(s.opt.FS, d.cur, info, view.imageSections(), opt)
 		} else {
-			err = copyFile(s.opt.FS, from.cur, d.cur, fsimage.ImageFileName(view.txid))
+			err = copyFile(s.opt.FS, source.cur, d.cur, fsimage.ImageFileName(view.txid))
 		}
 		switch {
 		case err != nil:
 			errs = append(errs, err)
 			s.opt.Logger.Error("cannot write image", "dir", d.path, "txid", view.txid, "err", err)
-		case from == nil:
-			from = d
+		case source == nil:
+			source = d
 		}
 	}
 
-	if from == nil {
+	if source == nil {
 		return result, fmt.Errorf("journal: checkpoint of transaction %d: %w", view.txid, errors.Join(errs...))
 	}
 	return result, nil
 }
 
 // imageSections returns the state machine's image sections, plus the Raft position if there is one.
-func (at *checkpointView) imageSections() []dfs.Section {
-	list := at.snap.Sections()
-	if at.pos != nil {
-		list = append(slices.Clip(list), at.pos.ImageSection())
+func (v *checkpointView) imageSections() []dfs.Section {
+	sections := v.snap.Sections()
+	if v.pos != nil {
+		sections = append(slices.Clip(sections), v.pos.ImageSection())
 	}
-	return list
+	return sections
 }
 
 func (s *store) imageInfo(view checkpointView) fsimage.Info {
@@ -211,7 +217,7 @@ func (s *store) imageInfo(view checkpointView) fsimage.Info {
 // It reads their state on the committer's goroutine, which owns it.
 func (s *store) activeAndFailedDirs() (active, failed []*nameDir) {
 	done := make(chan struct{})
-	if !s.queue.runOnCommitter(func() {
+	classify := func() {
 		for _, d := range s.dirs {
 			if d.isActive() {
 				active = append(active, d)
@@ -220,7 +226,9 @@ func (s *store) activeAndFailedDirs() (active, failed []*nameDir) {
 			}
 		}
 		close(done)
-	}) {
+	}
+
+	if !s.queue.runOnCommitter(classify) {
 		return nil, nil
 	}
 	<-done
@@ -277,17 +285,19 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 	if len(activeDirs) == 0 {
 		return errors.New("journal: no directory to copy from")
 	}
-	image, log := findDirWithRole(activeDirs, dirRole.holdsImages), findDirWithRole(activeDirs, dirRole.holdsLog)
-	if err := s.resyncFailedDir(d, image, log); err != nil {
+
+	imageSource := findDirWithRole(activeDirs, dirRole.holdsImages)
+	logSource := findDirWithRole(activeDirs, dirRole.holdsLog)
+	if err := s.resyncFailedDir(d, imageSource, logSource); err != nil {
 		return err
 	}
 
-	var joined dfs.TxID
+	var rejoinedAt dfs.TxID
 	err := s.runOnLogWriter(func() error {
 		if err := s.log.roll(); err != nil {
 			return err
 		}
-		joined = s.log.first
+		rejoinedAt = s.log.first
 		return s.log.reactivateFailedDir(d)
 	})
 	if err != nil {
@@ -297,7 +307,7 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 	// Copy the segments that were written while the older files were being copied. The restored
 	// directory receives all later segments directly.
 	if d.role.holdsLog() {
-		if err := s.copySegments(d, log, joined); err != nil {
+		if err := s.copySegments(d, logSource, rejoinedAt); err != nil {
 			s.queue.runOnCommitter(func() { s.dropDir(d, err) })
 			return err
 		}
@@ -351,6 +361,7 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	case cluster != s.cluster:
 		return &ClusterMismatchError{Dir: d.path, Got: cluster, Want: s.cluster}
 	}
+
 	if err := removeTempFiles(fs, d.cur); err != nil {
 		return err
 	}
@@ -400,6 +411,7 @@ func (s *store) quarantineOutdatedSegments(d, source *nameDir) error {
 		}
 		return 0
 	}
+
 	segs, err := editlog.ListSegments(s.opt.FS, d.cur)
 	for _, seg := range segs {
 		if seg.InProgress || readEpoch(d, seg) != readEpoch(source, seg) {
@@ -415,6 +427,7 @@ func (s *store) copyImages(d, from *nameDir) error {
 	if err != nil {
 		return err
 	}
+
 	for _, img := range images {
 		have, err := fileExists(s.opt.FS, d.cur, img.Name)
 		if err == nil && !have {
@@ -434,6 +447,7 @@ func (s *store) copySegments(d, from *nameDir, end dfs.TxID) error {
 	if err != nil {
 		return err
 	}
+
 	for _, seg := range segs {
 		if seg.InProgress || seg.First >= end {
 			continue

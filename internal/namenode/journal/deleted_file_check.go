@@ -25,7 +25,8 @@ const fileCheckInterval = 250 * time.Millisecond
 type FileRemovedError struct{ Name string }
 
 func (e *FileRemovedError) Error() string {
-	return fmt.Sprintf("journal: %s no longer exists: it was removed, renamed or replaced while the NameNode was running", e.Name)
+	return fmt.Sprintf("journal: %s no longer exists: "+
+		"it was removed, renamed or replaced while the NameNode was running", e.Name)
 }
 
 // dropDirsWithDeletedFiles drops the directories whose open files were removed. If none remains, it
@@ -35,12 +36,15 @@ func (w *logWriter) dropDirsWithDeletedFiles() error {
 	if err := w.s.fatalError(); err != nil {
 		return err
 	}
-	var in []*nameDir
+
+	// Remember the log directories for the emergency image, because the check may drop them all.
+	var logDirs []*nameDir
 	for _, d := range w.s.dirs {
 		if d.log != nil {
-			in = append(in, d)
+			logDirs = append(logDirs, d)
 		}
 	}
+
 	for _, d := range w.s.dirs {
 		if d.imageOnlyActive {
 			if err := d.checkLockFileExists(); err != nil {
@@ -48,13 +52,15 @@ func (w *logWriter) dropDirsWithDeletedFiles() error {
 			}
 		}
 	}
+
 	err := w.forEachLogDir(func(d *nameDir) error { return d.checkOpenFilesExist() }, nil)
 	if err == nil {
 		w.s.reclaimSpaceInActiveDirs()
 		return nil
 	}
+
 	w.s.stopWithFatalError(err) // stop acknowledging transactions
-	w.saveEmergencyImage(in)
+	w.saveEmergencyImage(logDirs)
 	return err
 }
 
@@ -88,14 +94,16 @@ func (d *nameDir) hasLostLockFile() bool {
 // checkOpenFilesExist returns an error if a file that the journal holds open in d was removed or
 // replaced.
 func (d *nameDir) checkOpenFilesExist() error {
-	for _, f := range []struct {
+	files := []struct {
 		name  string
 		check func() (bool, error)
 	}{
 		{path.Join(d.path, lockFile), func() (bool, error) { return vfs.IsLinked(d.lock) }},
 		{path.Join(d.cur, watermarkFile), func() (bool, error) { return vfs.IsLinked(d.mark.file) }},
 		{d.log.Name(), d.log.IsLinked},
-	} {
+	}
+
+	for _, f := range files {
 		ok, err := f.check()
 		if err != nil {
 			return fmt.Errorf("journal: name directory %s: %w", d.path, err)
@@ -111,11 +119,13 @@ func (d *nameDir) checkOpenFilesExist() error {
 // that a removed segment loses no acknowledged transaction.
 func (w *logWriter) saveEmergencyImage(dirs []*nameDir) {
 	for _, d := range dirs {
-		if cluster, err := d.readVersionFile(w.s.opt.FS); err != nil || cluster != w.s.cluster || d.hasLostLockFile() {
+		cluster, err := d.readVersionFile(w.s.opt.FS)
+		if err != nil || cluster != w.s.cluster || d.hasLostLockFile() {
 			continue
 		}
+
 		var txid dfs.TxID
-		err := d.acquireLock(w.s.opt.FS)
+		err = d.acquireLock(w.s.opt.FS)
 		if err == nil {
 			txid, err = w.saveEmergencyImageToDir(d)
 		}
@@ -126,7 +136,9 @@ func (w *logWriter) saveEmergencyImage(dirs []*nameDir) {
 			w.s.opt.Logger.Error("cannot save the namespace", "dir", d.path, "err", err)
 			continue
 		}
-		w.s.opt.Logger.Error("saved the namespace as an image; no acknowledged edit is lost", "dir", d.path, "txid", txid)
+
+		w.s.opt.Logger.Error("saved the namespace as an image; no acknowledged edit is lost",
+			"dir", d.path, "txid", txid)
 		return
 	}
 }
@@ -135,13 +147,14 @@ func (w *logWriter) saveEmergencyImage(dirs []*nameDir) {
 func (w *logWriter) saveEmergencyImageToDir(d *nameDir) (dfs.TxID, error) {
 	result := make(chan checkpointView, 1)
 	w.s.captureState(result)
-	at := <-result
-	if at.snap == nil {
-		return at.txid, nil
+	view := <-result
+	if view.snap == nil {
+		return view.txid, nil
 	}
-	defer at.snap.Release()
-	_, err := fsimage.Write(w.s.opt.FS, d.cur, w.s.imageInfo(at), at.imageSections(), fsimage.WriteOptions{})
-	return at.txid, err
+	defer view.snap.Release()
+
+	_, err := fsimage.Write(w.s.opt.FS, d.cur, w.s.imageInfo(view), view.imageSections(), fsimage.WriteOptions{})
+	return view.txid, err
 }
 
 // restoreMissingWatermark recreates d's watermark file if it was removed. Startup needs it.

@@ -18,9 +18,13 @@ import (
 // A mismatch means a bug or faulty memory, and stops the follower so that clients cannot keep
 // reading wrong data.
 type digestChecker struct {
-	ownDigests [4]editlog.DigestMark // this peer's latest state digests; used by the applying goroutine only
+	// ownDigests is a ring of this peer's latest state digests, and n counts those ever added. Only
+	// the applying goroutine uses them.
+	ownDigests [4]editlog.DigestMark
 	n          int
-	next       atomic.Pointer[editlog.DigestMark] // state digest to log with the next batch that this peer proposes
+
+	// next is the state digest to log with the next batch that this peer proposes.
+	next atomic.Pointer[editlog.DigestMark]
 }
 
 // DivergedError reports that a peer's state digest differs from the leader's. The peer stops and
@@ -31,7 +35,8 @@ type DivergedError struct {
 }
 
 func (e *DivergedError) Error() string {
-	return fmt.Sprintf("journal: after transaction %d this NameNode's state has digest %x, but the leader's has %x: stopping", e.TxID, e.Own, e.Want)
+	return fmt.Sprintf("journal: after transaction %d this NameNode's state has digest %x, "+
+		"but the leader's has %x: stopping", e.TxID, e.Own, e.Want)
 }
 
 // verifyAndRecordDigest checks a batch's state digest, if any, against this peer's, and computes a
@@ -41,19 +46,21 @@ func (c *digestChecker) verifyAndRecordDigest(r *ReplicatedLog, recs *editlog.Re
 	if every == 0 {
 		return nil
 	}
+
 	var err error
-	if m := recs.Mark; m != nil {
+	if logged := recs.Mark; logged != nil {
 		for _, own := range c.ownDigests {
-			if own.TxID == m.TxID && own.Digest != m.Digest {
-				err = &DivergedError{TxID: m.TxID, Own: own.Digest, Want: m.Digest}
+			if own.TxID == logged.TxID && own.Digest != logged.Digest {
+				err = &DivergedError{TxID: logged.TxID, Own: own.Digest, Want: logged.Digest}
 			}
 		}
 	}
+
 	if last := recs.Last(); last/every > (recs.First-1)/every {
-		m := editlog.DigestMark{TxID: last, Digest: r.opt.Machine.Digest()}
-		c.ownDigests[c.n%len(c.ownDigests)] = m
+		own := editlog.DigestMark{TxID: last, Digest: r.opt.Machine.Digest()}
+		c.ownDigests[c.n%len(c.ownDigests)] = own
 		c.n++
-		c.next.Store(&m)
+		c.next.Store(&own)
 	}
 	return err
 }

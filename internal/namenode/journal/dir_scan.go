@@ -13,7 +13,7 @@ import (
 )
 
 // dirScan describes the contents of one name directory, based on file names, headers and a scan of
-// the in-progress segment. Whoever finds a fault in another file adds it to the description.
+// the in-progress segment. Code that later finds a fault in another file adds the fault here.
 type dirScan struct {
 	dir      *nameDir
 	blank    bool // the directory is unformatted and can be filled from another one
@@ -72,27 +72,27 @@ type segmentCopy struct {
 // scanDir scans a name directory. The faults of single files are recorded in the result. An error
 // means that the whole directory is unusable, and is fs.ErrNotExist if it does not exist.
 func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
-	s := &dirScan{dir: d}
-	if err := s.readIdentity(fs); err != nil || s.blank {
-		return s, err
+	scan := &dirScan{dir: d}
+	if err := scan.readIdentity(fs); err != nil || scan.blank {
+		return scan, err
 	}
 
 	var err error
-	s.mark, err = readLogWatermarkFile(fs, d.cur, s.cluster)
+	scan.mark, err = readLogWatermarkFile(fs, d.cur, scan.cluster)
 	if isUnsupportedFormatError(err) {
 		return nil, err
 	}
 	if !isMissingWatermark(err) {
-		s.watermarkErr = err
+		scan.watermarkErr = err
 	}
-	s.hardState, s.hardStateErr = readHardState(fs, d.cur)
+	scan.hardState, scan.hardStateErr = readHardState(fs, d.cur)
 
 	images, err := fsimage.ListImages(fs, d.cur)
 	if err != nil {
 		return nil, err
 	}
 	for _, image := range images {
-		s.images = append(s.images, &imageCopy{Image: image, dir: d})
+		scan.images = append(scan.images, &imageCopy{Image: image, dir: d})
 	}
 
 	segs, err := editlog.ListSegments(fs, d.cur)
@@ -100,23 +100,23 @@ func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
 		return nil, err
 	}
 	for _, seg := range segs {
-		c, err := scanSegment(fs, d, seg, s.cluster)
+		segment, err := scanSegment(fs, d, seg, scan.cluster)
 		if err != nil {
 			return nil, err
 		}
-		if c.badHeader && s.mark != nil {
+		if segment.badHeader && scan.mark != nil {
 			// Of the segments that the watermark does not cover, only the one that was being
 			// written can have acknowledged transactions. Any other may belong to an abandoned
 			// epoch.
-			if s.mark.segment == c.First && s.mark.end > 0 {
-				c.epoch = s.mark.lastEpoch()
+			if scan.mark.segment == segment.First && scan.mark.end > 0 {
+				segment.epoch = scan.mark.lastEpoch()
 			} else {
-				c.lastDurable, c.lastAcked = 0, 0
+				segment.lastDurable, segment.lastAcked = 0, 0
 			}
 		}
-		s.segments = append(s.segments, c)
+		scan.segments = append(scan.segments, segment)
 	}
-	return s, nil
+	return scan, nil
 }
 
 // readIdentity finds out to which cluster the directory belongs, or that it is blank.
@@ -169,52 +169,61 @@ func findClusterInHeaders(fs vfs.FS, dir string) (cluster dfs.ClusterInfo, found
 // read errors are recorded in the result. An error means that the segment belongs to another
 // cluster or release.
 func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.ClusterInfo) (*segmentCopy, error) {
-	c := &segmentCopy{Segment: seg, dir: d, last: seg.Last, lastDurable: seg.Last, lastAcked: seg.Last}
+	scanned := &segmentCopy{
+		Segment:     seg,
+		dir:         d,
+		last:        seg.Last,
+		lastDurable: seg.Last,
+		lastAcked:   seg.Last,
+	}
 	if seg.InProgress {
-		c.last = seg.First - 1
-		c.lastDurable = seg.First - 1
-		c.lastAcked = seg.First - 1
+		scanned.last = seg.First - 1
+		scanned.lastDurable = seg.First - 1
+		scanned.lastAcked = seg.First - 1
 	}
 
-	r, err := editlog.OpenReader(fs, d.cur, seg, &cluster)
+	reader, err := editlog.OpenReader(fs, d.cur, seg, &cluster)
 	if isUnsupportedFormatError(err) || errors.As(err, new(*editlog.ClusterError)) {
 		return nil, err
 	}
 	if err != nil {
-		c.readErr, c.badHeader, c.last = err, true, seg.First-1
-		return c, nil
+		scanned.readErr = err
+		scanned.badHeader = true
+		scanned.last = seg.First - 1
+		return scanned, nil
 	}
-	defer r.Close()
+	defer reader.Close()
 
-	c.epoch = r.Header().Epoch
+	scanned.epoch = reader.Header().Epoch
 	if !seg.InProgress {
-		return c, nil
+		return scanned, nil
 	}
 
 	for err == nil {
 		var recs *editlog.Records
-		offset := r.Offset()
-		recs, err = r.Next()
+		offset := reader.Offset()
+		recs, err = reader.Next()
 		if err == nil && recs.AfterSync {
-			c.synced = offset
-			c.lastAcked = recs.First - 1
+			scanned.synced = offset
+			scanned.lastAcked = recs.First - 1
 		}
 	}
-	c.last, c.end = r.NextTx()-1, r.Offset()
-	c.lastDurable = c.last
+	scanned.last, scanned.end = reader.NextTx()-1, reader.Offset()
+	scanned.lastDurable = scanned.last
 
+	// Classify the error that ended the scan. A clean end and a torn tail are not faults.
 	var corruption *editlog.CorruptError
 	switch {
 	case err == io.EOF:
-	case errors.As(err, &c.torn):
+	case errors.As(err, &scanned.torn):
 	case errors.As(err, &corruption):
-		c.readErr = err
-		c.lastDurable = max(c.last, corruption.Durable)
-		c.lastAcked = c.lastDurable
+		scanned.readErr = err
+		scanned.lastDurable = max(scanned.last, corruption.Durable)
+		scanned.lastAcked = scanned.lastDurable
 	default:
-		c.readErr = err
+		scanned.readErr = err
 	}
-	return c, nil
+	return scanned, nil
 }
 
 // clone returns a copy of s whose watermark and segments can be modified.
@@ -224,6 +233,7 @@ func (s *dirScan) clone() *dirScan {
 		mark := *s.mark
 		clone.mark = &mark
 	}
+
 	clone.segments = make([]*segmentCopy, len(s.segments))
 	for i, c := range s.segments {
 		segment := *c
@@ -274,7 +284,8 @@ func (c *segmentCopy) isBetterThan(other *segmentCopy) bool {
 func (c *segmentCopy) describeDiscardedTail() string {
 	switch {
 	case c.truncated:
-		return fmt.Sprintf("segment %s truncated: the edit log continued without its transactions after %d", c.Name, c.last)
+		return fmt.Sprintf("segment %s truncated: the edit log continued without its transactions after %d",
+			c.Name, c.last)
 	case c.torn != nil:
 		return "torn tail truncated: " + c.torn.Error()
 	}

@@ -41,18 +41,22 @@ func (r *SpaceReclaimer) EnsureSpace(dir string, size int64, numPatterns int) bo
 	if r == nil {
 		return true
 	}
-	u, err := r.fs.Usage(dir)
+
+	usage, err := r.fs.Usage(dir)
 	// Nothing needs deleting if the disk stays half empty, which is room for any checkpoint.
-	if err != nil || u.Free-size >= u.Capacity-u.Free {
+	if err != nil || usage.Free-size >= usage.Capacity-usage.Free {
 		r.warned.Store(false)
 		return true
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	shortfall := size + max(r.logAndImageBytes(dir), min(u.Capacity/16, minFreeBytes)) - u.Free
+
+	shortfall := size + max(r.logAndImageBytes(dir), min(usage.Capacity/16, minFreeBytes)) - usage.Free
 	if numPatterns < 0 {
 		numPatterns = len(r.kinds)
 	}
+
 	for _, pattern := range r.kinds[:numPatterns] {
 		if shortfall <= 0 {
 			break
@@ -65,7 +69,8 @@ func (r *SpaceReclaimer) EnsureSpace(dir string, size int64, numPatterns int) bo
 // logAndImageBytes returns the current size of the log and the images. A checkpoint temporarily
 // needs the same amount again, until it purges the oldest image and log.
 func (r *SpaceReclaimer) logAndImageBytes(dir string) (bytes int64) {
-	entries, _ := r.fs.ReadDir(path.Join(dir, currentDir)) // an unreadable directory is reported by the next log write
+	// An unreadable directory is reported by the next log write.
+	entries, _ := r.fs.ReadDir(path.Join(dir, currentDir))
 	for _, e := range entries {
 		if !strings.Contains(e.Name, staleSuffix) && !strings.Contains(e.Name, corruptSuffix) {
 			bytes += e.Size
@@ -77,18 +82,23 @@ func (r *SpaceReclaimer) logAndImageBytes(dir string) (bytes int64) {
 // removeOldestFiles deletes files that match pattern, oldest first, until shortfall bytes are
 // freed. It returns the remaining shortfall.
 func (r *SpaceReclaimer) removeOldestFiles(dir, pattern string, shortfall int64) int64 {
-	sub, name := path.Split(pattern)
-	entries, _ := r.fs.ReadDir(path.Join(dir, sub)) // the directory may not exist
-	slices.SortStableFunc(entries, func(a, b vfs.Entry) int { return cmp.Compare(a.ModTime.UnixNano(), b.ModTime.UnixNano()) })
-	for _, e := range entries {
-		if ok, _ := path.Match(name, e.Name); !ok || e.Dir || shortfall <= 0 {
+	subdir, namePattern := path.Split(pattern)
+	entries, _ := r.fs.ReadDir(path.Join(dir, subdir)) // the directory may not exist
+	slices.SortStableFunc(entries, func(a, b vfs.Entry) int {
+		return cmp.Compare(a.ModTime.UnixNano(), b.ModTime.UnixNano())
+	})
+
+	for _, entry := range entries {
+		if ok, _ := path.Match(namePattern, entry.Name); !ok || entry.Dir || shortfall <= 0 {
 			continue
 		}
+
 		if r.warned.CompareAndSwap(false, true) {
-			r.log.Warn("a name directory's disk is nearly full; removing optional files, oldest history first", "dir", dir, "bytes_needed", shortfall)
+			r.log.Warn("a name directory's disk is nearly full; removing optional files, oldest history first",
+				"dir", dir, "bytes_needed", shortfall)
 		}
-		if err := r.fs.Remove(path.Join(dir, sub, e.Name)); err == nil {
-			shortfall -= e.Size
+		if err := r.fs.Remove(path.Join(dir, subdir, entry.Name)); err == nil {
+			shortfall -= entry.Size
 		}
 	}
 	return shortfall
@@ -108,23 +118,26 @@ func (s *store) reclaimSpaceInActiveDirs() {
 // purgeImagesIfDiskFull deletes older images and their log from directories where the next image
 // would not fit. It first verifies the newest image, which will have no fallback afterwards.
 func (s *store) purgeImagesIfDiskFull() {
-	in, _ := s.activeAndFailedDirs()
-	for _, d := range in {
+	active, _ := s.activeAndFailedDirs()
+	for _, d := range active {
 		images, err := fsimage.ListImages(s.opt.FS, d.cur)
 		if s.opt.SpaceReclaimer == nil || err != nil || len(images) < 2 {
 			continue
 		}
-		u, err := s.opt.FS.Usage(d.cur)
-		if err != nil || u.Free > images[0].Size/4*5 {
+		usage, err := s.opt.FS.Usage(d.cur)
+		if err != nil || usage.Free > images[0].Size/4*5 {
 			continue
 		}
-		r, err := fsimage.Open(s.opt.FS, d.cur, images[0].Name, &s.cluster)
+
+		newest, err := fsimage.Open(s.opt.FS, d.cur, images[0].Name, &s.cluster)
 		if err == nil {
-			err = errors.Join(r.Verify(), r.Close())
+			err = errors.Join(newest.Verify(), newest.Close())
 		}
 		if err == nil {
-			s.opt.Logger.Warn("a name directory's disk is full; deleting older images to free space for the next one", "dir", d.path, "free", u.Free)
-			err = s.purgeOldImagesAndSegments(d, in, 1)
+			s.opt.Logger.Warn("a name directory's disk is full; "+
+				"deleting older images to free space for the next one",
+				"dir", d.path, "free", usage.Free)
+			err = s.purgeOldImagesAndSegments(d, active, 1)
 		}
 		if err != nil {
 			s.opt.Logger.Warn("older images can't be deleted", "dir", d.path, "err", err)

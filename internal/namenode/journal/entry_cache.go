@@ -44,12 +44,12 @@ const maxCachedEntryBytes = 16 << 20
 var ErrNoEntry = errors.New("journal: the log has no such entry")
 
 // initFromRecovery fills the cache with the unapplied entries that recovery found.
-func (c *entryCache) initFromRecovery(g *raftRecovery) {
-	c.resetTo(&g.pos)
-	for _, h := range g.tail {
-		c.recent = append(c.recent, h)
-		c.bytes += len(h.Data)
-		c.last = Entry{Entry: h.Entry.Entry}
+func (c *entryCache) initFromRecovery(recovered *raftRecovery) {
+	c.resetTo(&recovered.pos)
+	for _, entry := range recovered.tail {
+		c.recent = append(c.recent, entry)
+		c.bytes += len(entry.Data)
+		c.last = Entry{Entry: entry.Entry.Entry}
 	}
 }
 
@@ -57,12 +57,14 @@ func (c *entryCache) initFromRecovery(g *raftRecovery) {
 func (c *entryCache) resetTo(pos *RaftPosition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.recent = nil
 	c.bytes = 0
 	c.inFlight = nil
 	c.generation++
 	c.last = Entry{Entry: editlog.Entry{Index: pos.Index, Term: pos.Term}}
-	c.base, c.lastApplied = c.last, pos.Index
+	c.base = c.last
+	c.lastApplied = pos.Index
 }
 
 func (c *entryCache) lastDurableEntry() (index, term uint64) {
@@ -74,9 +76,11 @@ func (c *entryCache) lastDurableEntry() (index, term uint64) {
 func (c *entryCache) add(entry cachedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.recent = append(c.recent, entry)
 	c.bytes += len(entry.Data)
 	c.last = Entry{Entry: entry.Entry.Entry}
+
 	if len(c.inFlight) > 0 {
 		c.inFlight, c.inFlightSince = c.inFlight[1:], time.Now()
 		c.synced.Broadcast()
@@ -134,13 +138,15 @@ func (c *entryCache) evictLocked() {
 	if c.bytes <= maxCachedEntryBytes {
 		return
 	}
-	n := 0
-	for n < len(c.recent)-1 && c.bytes > maxCachedEntryBytes/2 && c.recent[n+1].Index <= c.lastApplied {
-		c.bytes -= len(c.recent[n].Data)
-		n++
+
+	evicted := 0
+	for c.bytes > maxCachedEntryBytes/2 &&
+		evicted < len(c.recent)-1 && c.recent[evicted+1].Index <= c.lastApplied {
+		c.bytes -= len(c.recent[evicted].Data)
+		evicted++
 	}
-	if n > 0 {
-		c.recent = append([]cachedEntry(nil), c.recent[n:]...)
+	if evicted > 0 {
+		c.recent = append([]cachedEntry(nil), c.recent[evicted:]...)
 	}
 }
 
@@ -154,15 +160,15 @@ func (c *entryCache) markApplied(index uint64) {
 func (c *entryCache) unappliedEntries() (list []Entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, h := range c.recent {
-		if h.Index > c.lastApplied {
-			list = append(list, h.Entry)
+	for _, entry := range c.recent {
+		if entry.Index > c.lastApplied {
+			list = append(list, entry.Entry)
 		}
 	}
 	return list
 }
 
-func (c *entryCache) findLocked(index uint64) (h cachedEntry, ok bool) {
+func (c *entryCache) findLocked(index uint64) (entry cachedEntry, ok bool) {
 	if n := len(c.recent); n == 0 || index < c.recent[0].Index || index > c.recent[n-1].Index {
 		return cachedEntry{}, false
 	}
@@ -172,8 +178,8 @@ func (c *entryCache) findLocked(index uint64) (h cachedEntry, ok bool) {
 func (c *entryCache) txidRange(index uint64) (first, last dfs.TxID, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h, ok := c.findLocked(index)
-	return h.first, h.last, ok
+	entry, ok := c.findLocked(index)
+	return entry.first, entry.last, ok
 }
 
 // txidBeforeEntry returns the last TxID before the Raft entry at index, or false if it is not
@@ -187,11 +193,13 @@ func (c *entryCache) txidBeforeEntry(index uint64) (dfs.TxID, bool) {
 func (c *entryCache) truncateFrom(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for len(c.recent) > 0 && c.recent[len(c.recent)-1].Index >= index {
 		c.bytes -= len(c.recent[len(c.recent)-1].Data)
 		c.recent = c.recent[:len(c.recent)-1]
 	}
 	c.generation++
+
 	if n := len(c.recent); n > 0 {
 		c.last = Entry{Entry: c.recent[n-1].Entry.Entry}
 	} else {
@@ -206,26 +214,31 @@ func (c *entryCache) truncateFrom(index uint64) {
 // Recent entries come from memory. Old ones are read from disk, which only a lagging follower
 // needs.
 func (r *ReplicatedLog) Entry(index uint64) (Entry, error) {
-	t := &r.entries
-	t.mu.Lock()
-	h, ok := t.findLocked(index)
-	if n := len(t.inFlight); n > 0 && index >= t.inFlight[0].Index && index <= t.inFlight[n-1].Index {
-		h.Entry, ok = t.inFlight[index-t.inFlight[0].Index], true
+	cache := &r.entries
+	cache.mu.Lock()
+	cached, ok := cache.findLocked(index)
+	inFlight := cache.inFlight
+	if n := len(inFlight); n > 0 && index >= inFlight[0].Index && index <= inFlight[n-1].Index {
+		cached.Entry, ok = inFlight[index-inFlight[0].Index], true
 	}
-	base := t.base
-	last := t.last.Index
-	cuts := t.generation
-	t.mu.Unlock()
+	base := cache.base
+	last := cache.last.Index
+	generation := cache.generation
+	cache.mu.Unlock()
+
 	switch {
 	case ok:
-		return h.Entry, nil
+		return cached.Entry, nil
 	case index == 0, index > last:
 		return Entry{}, ErrNoEntry
 	}
-	e, err := r.disk.readEntry(r, index, cuts)
+
+	entry, err := r.disk.readEntry(r, index, generation)
 	if err != ErrNoEntry {
-		return e, err
+		return entry, err
 	}
+
+	// The entry has been purged, but its term may still be known.
 	if index == base.Index {
 		return base, nil
 	}
@@ -239,13 +252,14 @@ func (r *ReplicatedLog) termOnlyEntryFromImage(index uint64) (Entry, error) {
 		if !d.role.holdsImages() {
 			continue
 		}
+
 		// The error is ignored: an unreadable directory just contributes no images.
 		images, _ := fsimage.ListImages(r.opt.FS, d.cur)
 		for _, image := range images {
-			if sent, err := r.openOutgoingImage(d.cur, image); err == nil {
-				_ = sent.Close() // only the fsimage's Raft position is needed
-				if sent.Position.Index == index {
-					return Entry{Entry: editlog.Entry{Index: index, Term: sent.Position.Term}}, nil
+			if outgoing, err := r.openOutgoingImage(d.cur, image); err == nil {
+				_ = outgoing.Close() // only the fsimage's Raft position is needed
+				if outgoing.Position.Index == index {
+					return Entry{Entry: editlog.Entry{Index: index, Term: outgoing.Position.Term}}, nil
 				}
 			}
 		}

@@ -36,12 +36,15 @@ func (s *segmentOffsets) containsIndex(index uint64) bool {
 func (d *diskEntryIndex) readEntry(r *ReplicatedLog, index uint64, generation int) (Entry, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.generation != generation {
 		d.generation, d.segments = generation, nil
 	}
 	if len(d.segments) > 0 && index >= d.segments[0].index && !d.segments[0].containsIndex(index) {
 		d.segments = nil // rebuild the index: the newest segment has grown since the scan
 	}
+
+	// Search from the newest segment backwards, and index older segments as they are needed.
 	for i := 0; ; i++ {
 		if i == len(d.segments) && !d.indexOlderSegmentLocked(r) {
 			return Entry{}, ErrNoEntry
@@ -57,24 +60,27 @@ func (d *diskEntryIndex) readEntry(r *ReplicatedLog, index uint64, generation in
 
 // readEntry reads an entry from the first directory that has the segment.
 func (s *segmentOffsets) readEntry(r *ReplicatedLog, index uint64) (Entry, error) {
-	err := fmt.Errorf("journal: entry %d is in no directory's segment %s", index, editlog.InProgressSegmentName(s.seg))
+	err := fmt.Errorf("journal: entry %d is in no directory's segment %s",
+		index, editlog.InProgressSegmentName(s.seg))
 	for _, dir := range r.editLogDirPaths() {
-		seg, ferr := findSegmentStartingAt(r, dir, s.seg)
-		if ferr != nil {
-			err = errors.Join(err, ferr)
+		seg, dirErr := findSegmentStartingAt(r, dir, s.seg)
+		if dirErr != nil {
+			err = errors.Join(err, dirErr)
 			continue
 		}
-		rd, ferr := editlog.OpenReader(r.opt.FS, dir, seg, &r.cluster)
-		if ferr != nil {
-			err = errors.Join(err, ferr)
+
+		reader, dirErr := editlog.OpenReader(r.opt.FS, dir, seg, &r.cluster)
+		if dirErr != nil {
+			err = errors.Join(err, dirErr)
 			continue
 		}
-		recs, ferr := rd.ReadBatchAt(s.offsets[index-s.index])
-		_ = rd.Close()
-		if ferr == nil && rd.Header().Epoch == s.epoch && recs.Entry != nil && recs.Entry.Index == index {
+
+		recs, dirErr := reader.ReadBatchAt(s.offsets[index-s.index])
+		_ = reader.Close()
+		if dirErr == nil && reader.Header().Epoch == s.epoch && recs.Entry != nil && recs.Entry.Index == index {
 			return Entry{Entry: *recs.Entry, Data: raftEntryPayload(recs)}, nil
 		}
-		err = errors.Join(err, ferr)
+		err = errors.Join(err, dirErr)
 	}
 	return Entry{}, err
 }
@@ -99,7 +105,8 @@ func findSegmentStartingAt(r *ReplicatedLog, dir string, first dfs.TxID) (editlo
 			return seg, nil
 		}
 	}
-	return editlog.Segment{}, errors.Join(err, fmt.Errorf("journal: %s has no segment starting at transaction %d", dir, first))
+	notFound := fmt.Errorf("journal: %s has no segment starting at transaction %d", dir, first)
+	return editlog.Segment{}, errors.Join(err, notFound)
 }
 
 // indexOlderSegmentLocked indexes the segment before the oldest indexed one, or the newest segment
@@ -110,22 +117,25 @@ func (d *diskEntryIndex) indexOlderSegmentLocked(r *ReplicatedLog) bool {
 		if err != nil {
 			continue
 		}
+
 		for i := len(segs) - 1; i >= 0; i-- {
-			n := len(d.segments)
-			if n > 0 && segs[i].First >= d.segments[n-1].seg {
+			indexed := len(d.segments)
+			if indexed > 0 && segs[i].First >= d.segments[indexed-1].seg {
 				continue
 			}
-			s, err := scanEntryOffsets(r, dir, segs[i])
+
+			older, err := scanEntryOffsets(r, dir, segs[i])
 			if err != nil {
 				break
 			}
-			if len(s.offsets) == 0 {
+			if len(older.offsets) == 0 {
 				continue // skip a segment that has no entries
 			}
-			if n > 0 && !s.precedes(r, d.segments[n-1].index) {
+			if indexed > 0 && !older.precedes(r, d.segments[indexed-1].index) {
 				break
 			}
-			d.segments = append(d.segments, s)
+
+			d.segments = append(d.segments, older)
 			return true
 		}
 	}
@@ -143,21 +153,23 @@ func (s *segmentOffsets) precedes(r *ReplicatedLog, index uint64) bool {
 }
 
 // scanEntryOffsets collects the offsets of a segment's entries, up to the first corruption.
-func scanEntryOffsets(r *ReplicatedLog, dir string, seg editlog.Segment) (s segmentOffsets, err error) {
-	rd, err := editlog.OpenReader(r.opt.FS, dir, seg, &r.cluster)
+func scanEntryOffsets(r *ReplicatedLog, dir string, seg editlog.Segment) (scanned segmentOffsets, err error) {
+	reader, err := editlog.OpenReader(r.opt.FS, dir, seg, &r.cluster)
 	if err != nil {
-		return s, err
+		return scanned, err
 	}
-	defer rd.Close()
-	s.seg, s.epoch = seg.First, rd.Header().Epoch
-	for recs, err := rd.Next(); err == nil; recs, err = rd.Next() {
+	defer reader.Close()
+
+	scanned.seg, scanned.epoch = seg.First, reader.Header().Epoch
+	for recs, err := reader.Next(); err == nil; recs, err = reader.Next() {
 		if recs.Entry == nil {
 			continue
 		}
-		if len(s.offsets) == 0 {
-			s.index = recs.Entry.Index
+		if len(scanned.offsets) == 0 {
+			scanned.index = recs.Entry.Index
 		}
-		s.term, s.offsets = recs.Entry.Term, append(s.offsets, recs.Offset)
+		scanned.term = recs.Entry.Term
+		scanned.offsets = append(scanned.offsets, recs.Offset)
 	}
-	return s, nil
+	return scanned, nil
 }
