@@ -34,6 +34,7 @@ func (w *logWriter) checkFreeDescriptors() error {
 			_ = f.Close() // the file was opened read-only, so no data can be lost
 		}
 	}()
+
 	for _, d := range w.s.dirs {
 		if d.log == nil {
 			continue

@@ -22,7 +22,9 @@ import (
 
 // IsCorruptionError reports whether err means that a file has failed verification.
 func IsCorruptionError(err error) bool {
-	return dfs.Is(err, dfs.Corrupt) || errors.Is(err, editlog.ErrNotEditLog) || errors.Is(err, fsimage.ErrNotImage)
+	return dfs.Is(err, dfs.Corrupt) ||
+		errors.Is(err, editlog.ErrNotEditLog) ||
+		errors.Is(err, fsimage.ErrNotImage)
 }
 
 // mayBeIntact reports whether err is a fault that proves nothing about the contents of its file.
@@ -54,7 +56,7 @@ func NeedsRepair(err error) bool {
 }
 
 // checkVersionFiles returns an error if a directory lacks a usable VERSION file. Startup does not
-// write that file again, because somebody may have removed it to take the directory out of use.
+// write that file again, because an operator may have removed it to take the directory out of use.
 func checkVersionFiles(scans []*dirScan) error {
 	var faults []error
 	for _, s := range scans {
@@ -67,20 +69,20 @@ func checkVersionFiles(scans []*dirScan) error {
 }
 
 // checkUnreadableFiles returns an error if a file that may be intact may also hold something that
-// the plan lacks. Only the names of images and finalized segments show what those files hold. p is
-// nil if there is no plan.
-func checkUnreadableFiles(scans []*dirScan, p *recoveryPlan) error {
+// the plan lacks. Only the names of images and finalized segments show what those files hold. plan
+// is nil if there is none.
+func checkUnreadableFiles(scans []*dirScan, plan *recoveryPlan) error {
 	var faults []error
-	for _, s := range scans {
-		faults = append(faults, s.watermarkErr, s.hardStateErr)
-		for _, image := range s.images {
-			if p == nil || image.TxID > p.image.TxID {
+	for _, scan := range scans {
+		faults = append(faults, scan.watermarkErr, scan.hardStateErr)
+		for _, image := range scan.images {
+			if plan == nil || image.TxID > plan.image.TxID {
 				faults = append(faults, image.readErr)
 			}
 		}
-		for _, c := range s.segments {
-			if p == nil || c.InProgress || c.Last > p.last {
-				faults = append(faults, c.readErr)
+		for _, segment := range scan.segments {
+			if plan == nil || segment.InProgress || segment.Last > plan.last {
+				faults = append(faults, segment.readErr)
 			}
 		}
 	}
@@ -106,5 +108,7 @@ func (s *dirScan) listFaults() []error {
 
 // hasFault reports whether the error of any faulty file in the directories matches.
 func hasFault(scans []*dirScan, match func(error) bool) bool {
-	return slices.ContainsFunc(scans, func(s *dirScan) bool { return slices.ContainsFunc(s.listFaults(), match) })
+	return slices.ContainsFunc(scans, func(s *dirScan) bool {
+		return slices.ContainsFunc(s.listFaults(), match)
+	})
 }

@@ -57,10 +57,12 @@ func copyFilePrefix(fs vfs.FS, from, to string, limit int64) error {
 		return fmt.Errorf("journal: copy: %w", err)
 	}
 	defer file.Close()
+
 	size, err := file.Size()
 	if err == nil {
 		err = fs.Publish(to, func(w io.Writer) error {
-			_, err := io.CopyBuffer(onlyWriter{w}, io.NewSectionReader(file, 0, min(size, limit)), make([]byte, min(size+1, 1<<20)))
+			prefix := io.NewSectionReader(file, 0, min(size, limit))
+			_, err := io.CopyBuffer(onlyWriter{w}, prefix, make([]byte, min(size+1, 1<<20)))
 			return err
 		})
 	}
@@ -80,14 +82,19 @@ func removeTempFiles(fs vfs.FS, dir string) error {
 	if err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
-	bases := []string{versionFile, watermarkFile, watermarkFile + corruptSuffix, hardStateFile, formattingFile, copyingFile, "fsimage_", "edits_inprogress_"}
-	const finished = len("edits_0000000000000000001-")
+
+	bases := []string{
+		versionFile, watermarkFile, watermarkFile + corruptSuffix, hardStateFile,
+		formattingFile, copyingFile, "fsimage_", "edits_inprogress_",
+	}
+	const finalizedPrefixLen = len("edits_0000000000000000001-")
 	for _, e := range entries {
 		// Temporary copies of finalized segments are named .edits_FIRST-LASTnnn, with numeric LAST.
-		if strings.HasPrefix(e.Name, ".edits_") && len(e.Name) > 1+finished {
-			bases = append(bases, e.Name[1:1+finished])
+		if strings.HasPrefix(e.Name, ".edits_") && len(e.Name) > 1+finalizedPrefixLen {
+			bases = append(bases, e.Name[1:1+finalizedPrefixLen])
 		}
 	}
+
 	if err := vfs.RemoveStaleTempFiles(fs, dir, bases...); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}

@@ -32,7 +32,9 @@ func Format(fs vfs.FS, dirs []string, cluster dfs.ClusterInfo, force bool) error
 
 // FormatWithInitialState is like Format but saves state, if non-nil, as the initial image and
 // releases it.
-func FormatWithInitialState(fs vfs.FS, dirs []string, cluster dfs.ClusterInfo, state Snapshot, force bool) error {
+func FormatWithInitialState(
+	fs vfs.FS, dirs []string, cluster dfs.ClusterInfo, state Snapshot, force bool,
+) error {
 	return FormatWithCallback(fs, dirs, nil, cluster, state, force, func() {})
 }
 
@@ -40,13 +42,17 @@ func FormatWithInitialState(fs vfs.FS, dirs []string, cluster dfs.ClusterInfo, s
 // and before it marks the format complete. The caller reports success in onDurable, so a format
 // that is killed before it has reported success can be repeated without force. editsDirs is
 // Options.EditsDirs.
-func FormatWithCallback(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, force bool, onDurable func()) error {
+func FormatWithCallback(
+	fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, force bool, onDurable func(),
+) error {
 	return formatDirs(fs, dirs, editsDirs, cluster, state, 0, force, nil, onDurable)
 }
 
 // FormatAtTxID is like FormatWithInitialState without force, for a state that includes the
 // transactions up to txid.
-func FormatAtTxID(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, txid dfs.TxID) error {
+func FormatAtTxID(
+	fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, txid dfs.TxID,
+) error {
 	return formatDirs(fs, dirs, editsDirs, cluster, state, txid, false, nil, func() {})
 }
 
@@ -63,25 +69,32 @@ func formatDirs(
 	if state != nil {
 		defer state.Release()
 	}
+
 	if err := errors.Join(validateDirs(dirs), validateDirList(editsDirs)); err != nil {
 		return err
 	}
 	if cluster.ClusterID == "" || strings.ContainsAny(cluster.ClusterID+cluster.PoolID, "\n\r") {
-		return dfs.Errorf(dfs.IllegalArgument, "journal: format: cluster id %q, pool id %q", cluster.ClusterID, cluster.PoolID)
+		return dfs.Errorf(dfs.IllegalArgument, "journal: format: cluster id %q, pool id %q",
+			cluster.ClusterID, cluster.PoolID)
 	}
+
 	f := &formatter{fs: fs, cluster: cluster, vote: hardState}
 	if state != nil {
 		f.info.Digest, f.sections = state.Digest(), state.Sections()
 	}
 	f.info.Cluster, f.info.TxID = cluster, txid
 	defer func() { err = errors.Join(err, f.releaseLocks()) }()
+
 	f.dirs = newNameDirs(dirs, editsDirs)
 	if err := f.lockDirsAndCheckEmpty(force); err != nil {
 		return err
 	}
-	if err := f.runFormatSteps(f.markFormatStarted, f.removeRollbackFiles, f.writeInitialFiles, f.writeVersionFile); err != nil {
+
+	err = f.runFormatSteps(f.markFormatStarted, f.removeRollbackFiles, f.writeInitialFiles, f.writeVersionFile)
+	if err != nil {
 		return err
 	}
+
 	onDurable()
 	return f.runFormatSteps(f.markFormatDone)
 }
@@ -89,14 +102,17 @@ func formatDirs(
 // FormatRaftPeer formats the directories of an HA NameNode that will get its state from the leader.
 // hardState is the initial Raft hard state. It is written before the directory counts as formatted,
 // so that a half-formatted peer is never mistaken for a standalone NameNode.
-func FormatRaftPeer(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, hardState string, force bool) error {
-	return formatDirs(fs, dirs, editsDirs, cluster, nil, 0, force, &hardStateRecord{sequence: 1, text: hardState}, func() {})
+func FormatRaftPeer(
+	fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, hardState string, force bool,
+) error {
+	initial := &hardStateRecord{sequence: 1, text: hardState}
+	return formatDirs(fs, dirs, editsDirs, cluster, nil, 0, force, initial, func() {})
 }
 
 // NeedsFormat reports whether no name directory holds a namespace yet, or a format was interrupted.
 // It modifies nothing; Format checks more strictly.
 func NeedsFormat(fs vfs.FS, dirs, editsDirs []string) (bool, error) {
-	holds := false
+	holdsNamespace := false
 	for _, d := range newNameDirs(dirs, editsDirs) {
 		state, err := d.formatState(fs)
 		if errors.Is(err, iofs.ErrNotExist) {
@@ -105,12 +121,13 @@ func NeedsFormat(fs vfs.FS, dirs, editsDirs []string) (bool, error) {
 		if err != nil {
 			return false, fmt.Errorf("journal: name directory %s: %w", d.path, err)
 		}
+
 		if state == formatInterrupted {
 			return true, nil
 		}
-		holds = holds || state == formatDone
+		holdsNamespace = holdsNamespace || state == formatDone
 	}
-	return !holds, nil
+	return !holdsNamespace, nil
 }
 
 // runFormatSteps runs each step in all directories before it starts the next step.
@@ -141,8 +158,9 @@ type formatter struct {
 // namespace.
 func (f *formatter) lockDirsAndCheckEmpty(force bool) error {
 	f.fs = vfs.RouteToRoots(f.fs)
+
 	interrupted := false
-	var holding []*nameDir
+	var nonEmpty []*nameDir
 	for _, d := range f.dirs {
 		if err := f.fs.MkdirAll(d.path); err != nil {
 			return fmt.Errorf("journal: format: %w", err)
@@ -153,16 +171,18 @@ func (f *formatter) lockDirsAndCheckEmpty(force bool) error {
 		if err := f.fs.MkdirAll(d.cur); err != nil {
 			return fmt.Errorf("journal: format: %w", err)
 		}
+
 		state, err := d.formatState(f.fs)
 		if err != nil {
 			return fmt.Errorf("journal: format: %w", err)
 		}
 		interrupted = interrupted || state == formatInterrupted
 		if state == formatDone {
-			holding = append(holding, d)
+			nonEmpty = append(nonEmpty, d)
 		}
 	}
-	for _, d := range holding {
+
+	for _, d := range nonEmpty {
 		// Directories that an interrupted format had finished can be reformatted without force.
 		if !force && !(interrupted && f.isFreshlyFormatted(d)) {
 			return dfs.Errorf(dfs.AlreadyExists, "journal: name directory %s already holds a namespace", d.path)
@@ -216,22 +236,24 @@ func (f *formatter) isFreshlyFormatted(d *nameDir) bool {
 	if err != nil {
 		return false
 	}
-	want := 1 // count the expected files, starting with VERSION
+
+	wantFiles := 1 // count the expected files, starting with VERSION
 	if d.role.holdsLog() {
 		mark, err := readLogWatermarkFile(f.fs, d.cur, cluster)
 		if err != nil || len(mark.starts) > 0 {
 			return false
 		}
-		want++
+		wantFiles++
 	}
 	if d.role.holdsImages() {
-		want++ // an image directory also has fsimage_0
+		wantFiles++ // an image directory also has fsimage_0
 	}
 	if f.vote != nil {
-		want++
+		wantFiles++ // a Raft peer also has a hard state file
 	}
+
 	names, err := d.nonHiddenFiles(f.fs)
-	return err == nil && len(names) == want
+	return err == nil && len(names) == wantFiles
 }
 
 // DiscardedName is the name, before a dot and a number, of the subdirectory to which a forced
@@ -256,14 +278,18 @@ func ListDiscarded(fs vfs.FS, dirs []string) (discarded []string) {
 func MoveAside(fs vfs.FS, dir, name, prefix string) (string, error) {
 	for n := 1; ; n++ {
 		numbered := fmt.Sprint(prefix, ".", n)
-		if taken, err := fileExists(fs, dir, numbered); err != nil {
+		taken, err := fileExists(fs, dir, numbered)
+		if err != nil {
 			return "", err
-		} else if !taken {
-			if err := fs.Rename(path.Join(dir, name), path.Join(dir, numbered)); err != nil {
-				return "", err
-			}
-			return path.Join(dir, numbered), fs.SyncDir(dir)
 		}
+		if taken {
+			continue
+		}
+
+		if err := fs.Rename(path.Join(dir, name), path.Join(dir, numbered)); err != nil {
+			return "", err
+		}
+		return path.Join(dir, numbered), fs.SyncDir(dir)
 	}
 }
 
@@ -278,16 +304,18 @@ func (f *formatter) markFormatStarted(d *nameDir) error {
 			return err
 		}
 	}
-	begun, err := fileExists(f.fs, d.cur, versionFile)
+
+	hasVersion, err := fileExists(f.fs, d.cur, versionFile)
 	if err != nil {
 		return err
 	}
-	if begun {
+	if hasVersion {
 		if err := f.fs.Rename(path.Join(d.cur, versionFile), path.Join(d.cur, formattingFile)); err != nil {
 			return err
 		}
 		return f.fs.SyncDir(d.cur)
 	}
+
 	return f.fs.Publish(path.Join(d.cur, formattingFile), func(w io.Writer) error {
 		_, err := io.WriteString(w, "A format of this directory began and has not ended.\n")
 		return err
@@ -311,13 +339,15 @@ func (f *formatter) writeInitialFiles(d *nameDir) error {
 	if err := f.fs.SyncDir(d.cur); err != nil {
 		return err
 	}
+
 	if f.vote != nil {
 		if err := f.vote.write(f.fs, d.cur); err != nil {
 			return err
 		}
 	}
 	if d.role.holdsImages() {
-		if _, err := fsimage.Write(f.fs, d.cur, f.info, f.sections, fsimage.WriteOptions{Parallel: runtime.GOMAXPROCS(0)}); err != nil {
+		opt := fsimage.WriteOptions{Parallel: runtime.GOMAXPROCS(0)}
+		if _, err := fsimage.Write(f.fs, d.cur, f.info, f.sections, opt); err != nil {
 			return err
 		}
 	}
@@ -343,5 +373,6 @@ func (d *nameDir) removeFormatMarker(fs vfs.FS) error {
 }
 
 func (d *nameDir) interruptedFormatError() error {
-	return newUnformattedError("journal: name directory %s is not formatted: a format of it was interrupted", d.path)
+	return newUnformattedError("journal: name directory %s is not formatted: "+
+		"a format of it was interrupted", d.path)
 }

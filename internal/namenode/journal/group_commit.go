@@ -106,9 +106,9 @@ const (
 	loneProbeInterval = 64
 )
 
-// tryCommitAlone commits p on the calling goroutine if nobody else is using the journal, and
-// reports whether it did. Waking the committer, and being woken by it, costs about as much
-// CPU time as the sync.
+// tryCommitAlone commits p on the calling goroutine if no other goroutine is using the journal, and
+// reports whether it did. Waking the committer, and being woken by it, costs about as much CPU time
+// as the sync.
 func (c *committer) tryCommitAlone(p *proposal) bool {
 	log := &c.j.log
 	select {
@@ -133,7 +133,7 @@ func (c *committer) tryCommitAlone(p *proposal) bool {
 // If the log fails, the callers get an "outcome unknown" error: all or part of the batch may be on
 // disk, and the next startup decides.
 func (c *committer) commitBatch(props []*proposal) {
-	b := applyTask{first: c.j.log.next, props: props}
+	task := applyTask{first: c.j.log.next, props: props}
 	if err := c.writeBatchToEditLog(props); err != nil {
 		c.j.stopWithFatalError(err)
 		for _, p := range props {
@@ -152,11 +152,11 @@ func (c *committer) commitBatch(props []*proposal) {
 
 	applierIdle := c.j.inflight.Load() == 0
 	if applierIdle && c.j.queue.size() == 0 {
-		c.j.applyBatch(b) // no batch waits for the disk, so save a goroutine switch
+		c.j.applyBatch(task) // no batch waits for the disk, so save a goroutine switch
 		return
 	}
 	c.j.inflight.Add(1)
-	c.j.toApply <- b
+	c.j.toApply <- task
 }
 
 func (c *committer) takeProposalSlice() []*proposal {
@@ -179,27 +179,27 @@ func (c *committer) recycleProposalSlice(props []*proposal) {
 // writeBatchToEditLog appends the records as one batch to every directory and syncs. The batch also
 // carries any pending state digest, which replay will verify.
 func (c *committer) writeBatchToEditLog(props []*proposal) error {
-	k := &c.j.log
+	log := &c.j.log
 	if err := c.j.fatalError(); err != nil {
 		return err
 	}
-	if err := k.checkForDeletedFilesIfDue(); err != nil {
+	if err := log.checkForDeletedFilesIfDue(); err != nil {
 		return err
 	}
 
-	c.batch.Reset(k.next)
-	if m := c.j.pendingDigest.Swap(nil); m != nil {
-		c.batch.SetDigestMark(*m)
+	c.batch.Reset(log.next)
+	if mark := c.j.pendingDigest.Swap(nil); mark != nil {
+		c.batch.SetDigestMark(*mark)
 	}
 	for i, p := range props {
 		if err := c.batch.Add(p.rec); err != nil {
 			return fmt.Errorf("journal: %w", err) // not expected: the proposal queue limits the batch size
 		}
-		p.txid = k.next + dfs.TxID(i)
+		p.txid = log.next + dfs.TxID(i)
 	}
 
 	start := time.Now()
-	if err := k.appendAndSync(&c.batch); err != nil {
+	if err := log.appendAndSync(&c.batch); err != nil {
 		return err
 	}
 	c.pace.lastCommitTime = time.Since(start)
@@ -210,8 +210,8 @@ func (c *committer) writeBatchToEditLog(props []*proposal) error {
 // runApplier applies durable batches in order.
 func (j *Journal) runApplier() {
 	defer j.workers.Done()
-	for b := range j.toApply {
-		j.applyBatch(b)
+	for task := range j.toApply {
+		j.applyBatch(task)
 		j.inflight.Add(-1)
 	}
 }
@@ -220,19 +220,19 @@ func (j *Journal) runApplier() {
 // applier, or the committer while the applier is idle.
 //
 // Callers are woken after the lock is released, because most of them read the state next.
-func (j *Journal) applyBatch(b applyTask) {
-	if b.barrier != nil {
-		b.barrier()
+func (j *Journal) applyBatch(task applyTask) {
+	if task.barrier != nil {
+		task.barrier()
 		return
 	}
 
-	last := b.first + dfs.TxID(len(b.props)) - 1
-	var broken error
+	last := task.first + dfs.TxID(len(task.props)) - 1
+	var fatalErr error
 	j.opt.Lock.Lock()
-	for _, p := range b.props {
+	for _, p := range task.props {
 		p.result, p.err = j.opt.Machine.Apply(p.txid, p.rec)
-		if p.err != nil && broken == nil && isFatalApplyError(p.err) {
-			broken = fmt.Errorf("journal: transaction %d can't be applied: %w", p.txid, p.err)
+		if p.err != nil && fatalErr == nil && isFatalApplyError(p.err) {
+			fatalErr = fmt.Errorf("journal: transaction %d can't be applied: %w", p.txid, p.err)
 		}
 	}
 	if every := j.opt.DigestEvery; every > 0 && last >= j.lastDigestTxID+dfs.TxID(every) {
@@ -242,13 +242,13 @@ func (j *Journal) applyBatch(b applyTask) {
 	j.opt.Lock.Unlock()
 
 	j.stats.recordAppliedTxID(last)
-	if broken != nil {
-		j.stopWithFatalError(broken)
+	if fatalErr != nil {
+		j.stopWithFatalError(fatalErr)
 	}
-	for _, p := range b.props {
+	for _, p := range task.props {
 		p.wakeProposer()
 	}
-	j.committer.recycleProposalSlice(b.props)
+	j.committer.recycleProposalSlice(task.props)
 	j.triggerCheckpointIfDue(last)
 }
 

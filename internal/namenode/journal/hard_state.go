@@ -33,10 +33,11 @@ type hardStateRecord struct {
 }
 
 func (r *hardStateRecord) write(fs vfs.FS, dir string) error {
-	b := fmt.Appendf(nil, "sequence=%d\n%s", r.sequence, r.text)
-	b = fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, protocol.Castagnoli))
+	content := fmt.Appendf(nil, "sequence=%d\n%s", r.sequence, r.text)
+	content = fmt.Appendf(content, "checksum=%08x\n", crc32.Checksum(content, protocol.Castagnoli))
+
 	err := fs.Publish(path.Join(dir, hardStateFile), func(w io.Writer) error {
-		_, err := w.Write(b)
+		_, err := w.Write(content)
 		return err
 	})
 	if err != nil {
@@ -56,21 +57,29 @@ func readHardState(fs vfs.FS, dir string) (*hardStateRecord, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	corrupt := func(what string) error { return dfs.Errorf(dfs.Corrupt, "journal: %s: %s", name, what) }
 	if entry.Dir || entry.Size > maxHardStateSize {
 		return nil, corrupt(fmt.Sprintf("it is a directory, or has the invalid size of %d bytes", entry.Size))
 	}
-	b, err := vfs.ReadFile(fs, name, maxHardStateSize)
+
+	content, err := vfs.ReadFile(fs, name, maxHardStateSize)
 	if err != nil {
 		return nil, err
 	}
-	b = normalizeLineEndings(b)
-	text := string(b)
-	at := strings.LastIndex(text, "checksum=")
-	if at < 0 || text[at:] != fmt.Sprintf("checksum=%08x\n", crc32.Checksum(b[:at], protocol.Castagnoli)) {
+
+	content = normalizeLineEndings(content)
+	text := string(content)
+	checksumAt := strings.LastIndex(text, "checksum=")
+	if checksumAt < 0 {
 		return nil, corrupt("checksum mismatch")
 	}
-	line, rest, _ := strings.Cut(text[:at], "\n")
+	sum := crc32.Checksum(content[:checksumAt], protocol.Castagnoli)
+	if text[checksumAt:] != fmt.Sprintf("checksum=%08x\n", sum) {
+		return nil, corrupt("checksum mismatch")
+	}
+
+	line, rest, _ := strings.Cut(text[:checksumAt], "\n")
 	sequence, err := strconv.ParseUint(strings.TrimPrefix(line, "sequence="), 10, 64)
 	if err != nil {
 		return nil, corrupt("it has no sequence number")
@@ -82,7 +91,8 @@ func readHardState(fs vfs.FS, dir string) (*hardStateRecord, error) {
 // the last run. Other directories are ignored, because an outdated vote is less safe than none.
 func (h *logHistory) newestHardState() (newest *hardStateRecord) {
 	for _, s := range h.scans {
-		if s.hardState != nil && s.newestEpoch() == h.epoch && (newest == nil || s.hardState.sequence > newest.sequence) {
+		isCurrent := s.hardState != nil && s.newestEpoch() == h.epoch
+		if isCurrent && (newest == nil || s.hardState.sequence > newest.sequence) {
 			newest = s.hardState
 		}
 	}
@@ -117,6 +127,7 @@ func ReplaceHardState(fs vfs.FS, dirs, editsDirs []string, text string) (err err
 			return err
 		}
 	}
+
 	record := &hardStateRecord{sequence: findLastHardState(fs, f.dirs).sequence + 1, text: text}
 	for _, d := range f.dirs {
 		// An empty directory must stay so until startup fills it.
@@ -128,14 +139,16 @@ func ReplaceHardState(fs vfs.FS, dirs, editsDirs []string, text string) (err err
 			return err
 		}
 	}
-	return RollbackImages{FS: fs, Dirs: dirs}.removeFiles(func(f rollbackFile) bool { return f.kind == votedMarker })
+
+	isVote := func(file rollbackFile) bool { return file.kind == votedMarker }
+	return RollbackImages{FS: fs, Dirs: dirs}.removeFiles(isVote)
 }
 
 // HardState returns the Raft hard state last saved by SaveHardState. ok is false if there is none.
 func (r *ReplicatedLog) HardState() (text string, ok bool) {
 	_ = r.runOnLogWriter(func() error {
-		if m := r.log.hardState; m != nil {
-			text, ok = m.text, true
+		if record := r.log.hardState; record != nil {
+			text, ok = record.text, true
 		}
 		return nil
 	})
@@ -146,36 +159,40 @@ func (r *ReplicatedLog) HardState() (text string, ok bool) {
 // directory. An error stops the log permanently.
 func (r *ReplicatedLog) SaveHardState(text string) error {
 	return r.runOnLogWriter(func() error {
-		err := r.fatalError()
-		if err == nil {
-			if err = r.log.saveHardState(text); err != nil {
-				r.stopWithFatalError(err)
-			}
+		if err := r.fatalError(); err != nil {
+			return err
+		}
+
+		err := r.log.saveHardState(text)
+		if err != nil {
+			r.stopWithFatalError(err)
 		}
 		return err
 	})
 }
 
 func (w *logWriter) saveHardState(text string) error {
-	m := &hardStateRecord{sequence: 1, text: text}
+	record := &hardStateRecord{sequence: 1, text: text}
 	if w.hardState != nil {
-		m.sequence = w.hardState.sequence + 1
+		record.sequence = w.hardState.sequence + 1
 	}
-	w.hardState = m
-	left := 0
+	w.hardState = record
+
+	logDirsLeft := 0
 	for _, d := range w.s.dirs {
 		if !d.isActive() {
 			continue
 		}
-		if err := m.write(w.s.opt.FS, d.cur); err != nil {
+		if err := record.write(w.s.opt.FS, d.cur); err != nil {
 			w.s.dropDir(d, err)
 			continue
 		}
 		if d.role.holdsLog() {
-			left++
+			logDirsLeft++
 		}
 	}
-	if left == 0 {
+
+	if logDirsLeft == 0 {
 		return w.s.allDirsFailedError()
 	}
 	return nil

@@ -63,7 +63,7 @@ type RecoveryChoice struct {
 // Options.EditsDirs. It modifies nothing and takes no lock, so the directories should not be in
 // use.
 //
-// It asks the same function as startup, so its report matches what startup will do.
+// It calls planRecovery, as startup does, so its report matches what startup will do.
 func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 	if err := errors.Join(validateDirs(dirs), validateDirList(editsDirs)); err != nil {
 		return nil, err
@@ -71,45 +71,47 @@ func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 	if err := RejectIncompatibleDirs(fs, dirs, editsDirs); err != nil {
 		return nil, err
 	}
-	rep := new(Report)
+
+	report := new(Report)
 	var scans []*dirScan
 	var cluster dfs.ClusterInfo
 	for _, d := range newNameDirs(dirs, editsDirs) {
-		s, err := scanDir(fs, d)
+		scan, err := scanDir(fs, d)
 		if err != nil {
-			rep.Dirs = append(rep.Dirs, DirReport{Dir: d.path, Problem: err.Error(), err: err})
+			report.Dirs = append(report.Dirs, DirReport{Dir: d.path, Problem: err.Error(), err: err})
 			continue
 		}
-		rep.Dirs = append(rep.Dirs, inspectDir(fs, s))
-		if s.blank {
+		report.Dirs = append(report.Dirs, inspectDir(fs, scan))
+		if scan.blank {
 			continue
 		}
-		if cluster.ClusterID != "" && s.cluster != cluster {
-			return nil, &ClusterMismatchError{Dir: d.path, Got: s.cluster, Want: cluster}
+
+		if cluster.ClusterID != "" && scan.cluster != cluster {
+			return nil, &ClusterMismatchError{Dir: d.path, Got: scan.cluster, Want: cluster}
 		}
-		cluster = s.cluster
-		scans = append(scans, s)
+		cluster = scan.cluster
+		scans = append(scans, scan)
 	}
 
 	// An unusable directory stops the NameNode, whatever is done to the others.
-	rep.err = rep.unusableDirsError()
+	report.err = report.unusableDirsError()
 	if len(scans) > 0 {
-		rep.LastDurable = newLogHistory(scans, 0).lastDurable
-		rep.HasUnreadableFiles = hasFault(scans, mayBeIntact)
+		report.LastDurable = newLogHistory(scans, 0).lastDurable
+		report.HasUnreadableFiles = hasFault(scans, mayBeIntact)
 		_, refusal := planRecovery(scans, 0)
-		if refusal != nil && rep.err == nil {
-			rep.Choices = listRepairs(scans, rand.Uint32())
+		if refusal != nil && report.err == nil {
+			report.Choices = listRepairs(scans, rand.Uint32())
 		}
-		rep.err = errors.Join(rep.err, refusal)
-	} else if rep.err == nil {
-		rep.err = errors.New("no name directory is formatted")
+		report.err = errors.Join(report.err, refusal)
+	} else if report.err == nil {
+		report.err = errors.New("no name directory is formatted")
 	}
 
-	rep.Recoverable = rep.err == nil
-	if rep.err != nil {
-		rep.Problem = rep.err.Error()
+	report.Recoverable = report.err == nil
+	if report.err != nil {
+		report.Problem = report.err.Error()
 	}
-	return rep, nil
+	return report, nil
 }
 
 // unusableDirsError joins the errors of the name directories that could not be scanned. Such a
@@ -120,7 +122,8 @@ func (r *Report) unusableDirsError() error {
 		if dfs.Is(d.err, dfs.IllegalState) || isUnsupportedFormatError(d.err) {
 			errs = append(errs, d.err)
 		} else if d.err != nil {
-			errs = append(errs, &MissingDirError{Dir: d.Dir, Err: d.err, Others: slices.ContainsFunc(r.Dirs, func(o DirReport) bool { return o.err == nil })})
+			hasUsableDir := slices.ContainsFunc(r.Dirs, func(other DirReport) bool { return other.err == nil })
+			errs = append(errs, &MissingDirError{Dir: d.Dir, Err: d.err, Others: hasUsableDir})
 		}
 	}
 	return errors.Join(errs...)
@@ -129,29 +132,34 @@ func (r *Report) unusableDirsError() error {
 // listRepairs returns the repairs for directories that planRecovery refuses. All their files must
 // have been verified. Like planRecovery, it is a pure function. If the logs have diverged, each
 // repair keeps one of them. Abandoned files are quarantined, never deleted.
-func listRepairs(scans []*dirScan, random uint32) (list []RecoveryChoice) {
+func listRepairs(scans []*dirScan, random uint32) (choices []RecoveryChoice) {
 	if hasFault(scans, forbidsRepair) {
 		return nil
 	}
 
-	h := newLogHistory(scans, 0)
-	if len(h.diverged) == 0 {
-		return listRepairsForCorruptLog(h, random)
+	hist := newLogHistory(scans, 0)
+	if len(hist.diverged) == 0 {
+		return listRepairsForCorruptLog(hist, random)
 	}
-	for chosen := range len(h.diverged) + 1 {
-		h := newLogHistory(scans, chosen)
-		dir, lost := h.mostCurrent.dir.path, h.describeDivergedTransactions()
-		for _, c := range listRepairsForCorruptLog(h, random) {
-			if c.plan.last < h.lastDurable || h.checkLogDirsConfigured() != nil || h.checkEndOfLogKnown() != nil {
-				c.ID, c.Loses = "take-"+dir+"-"+c.ID, c.Loses+"; "+lost
+
+	for chosen := range len(hist.diverged) + 1 {
+		hist := newLogHistory(scans, chosen)
+		dir, lost := hist.mostCurrent.dir.path, hist.describeDivergedTransactions()
+		for _, choice := range listRepairsForCorruptLog(hist, random) {
+			mayLoseMore := choice.plan.last < hist.lastDurable ||
+				hist.checkLogDirsConfigured() != nil ||
+				hist.checkEndOfLogKnown() != nil
+			if mayLoseMore {
+				choice.ID, choice.Loses = "take-"+dir+"-"+choice.ID, choice.Loses+"; "+lost
 			} else {
-				c.ID, c.Loses = "take-"+dir, lost
-				c.What = fmt.Sprintf("continue from transaction %d of %s; quarantine what only the other directories have", c.plan.last, dir)
+				choice.ID, choice.Loses = "take-"+dir, lost
+				choice.What = fmt.Sprintf("continue from transaction %d of %s; "+
+					"quarantine what only the other directories have", choice.plan.last, dir)
 			}
-			list = append(list, c)
+			choices = append(choices, choice)
 		}
 	}
-	return list
+	return choices
 }
 
 // listRepairsForCorruptLog offers, for every image, to keep the readable part of the log after it.
@@ -159,23 +167,23 @@ func listRepairs(scans []*dirScan, random uint32) (list []RecoveryChoice) {
 //	image 710 intact, segment 711 - 900 corrupt at 803   keep-802: loses 803 to 900
 //	image 710 corrupt, image 400 intact                  the same from 400, if its log exists
 //	no image intact                                      the same from 0, if its log exists
-func listRepairsForCorruptLog(h *logHistory, random uint32) (list []RecoveryChoice) {
-	for _, image := range h.listImages() {
+func listRepairsForCorruptLog(hist *logHistory, random uint32) (choices []RecoveryChoice) {
+	for _, image := range hist.listImages() {
 		if image.readErr != nil {
 			continue
 		}
-		p := planRepair(h, image, random)
-		if len(list) > 0 && list[0].plan.last >= p.last {
+		plan := planRepair(hist, image, random)
+		if len(choices) > 0 && choices[0].plan.last >= plan.last {
 			continue // skip an older fsimage whose replay gets no further
 		}
-		list = slices.Insert(list, 0, p.describeRepair())
+		choices = slices.Insert(choices, 0, plan.describeRepair())
 	}
 
-	if len(list) == 0 && h.canReplayFromStart() {
+	if len(choices) == 0 && hist.canReplayFromStart() {
 		first := &imageCopy{Image: fsimage.Image{Name: fsimage.ImageFileName(0)}}
-		list = append(list, planRepair(h, first, random).describeRepair())
+		choices = append(choices, planRepair(hist, first, random).describeRepair())
 	}
-	return list
+	return choices
 }
 
 // canReplayFromStart reports whether the log needs only the image that a format writes. Until the
@@ -186,35 +194,47 @@ func (h *logHistory) canReplayFromStart() bool {
 		return false
 	}
 	_, last := h.findLogAfter(0, func(*segmentCopy) bool { return true })
-	hasFirstImage := slices.ContainsFunc(h.listImages(), func(image *imageCopy) bool { return image.TxID == 0 })
+	hasFirstImage := slices.ContainsFunc(h.listImages(), func(image *imageCopy) bool {
+		return image.TxID == 0
+	})
 	return last > 0 || hasFirstImage
 }
 
 // describeRepair returns the choice that stands for a plan of planRepair.
 func (p *recoveryPlan) describeRepair() RecoveryChoice {
-	h := p.hist
+	hist := p.hist
 	var actions []string
-	if checkVersionFiles(h.all) != nil {
+	if checkVersionFiles(hist.all) != nil {
 		actions = append(actions, "write VERSION again, with the cluster's IDs from the other files")
 	}
 	if p.image.dir == nil {
 		actions = append(actions, "write the image of the empty namespace again")
 	}
-	actions = append(actions, fmt.Sprintf("continue from transaction %d (image of %d and the edit log after it)", p.last, p.image.TxID))
+	actions = append(actions, fmt.Sprintf("continue from transaction %d "+
+		"(image of %d and the edit log after it)", p.last, p.image.TxID))
 
 	loses, quarantined := "nothing", "the faulty files"
 	if !p.isLossless() {
-		loses, quarantined = fmt.Sprintf("any transactions after %d", p.last), "the faulty files and everything later"
+		loses = fmt.Sprintf("any transactions after %d", p.last)
+		quarantined = "the faulty files and everything later"
 	}
-	if p.last < h.lastDurable {
-		loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones", p.last+1, h.lastDurable)
+	if p.last < hist.lastDurable {
+		loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones",
+			p.last+1, hist.lastDurable)
 	}
 	actions = append(actions, "quarantine "+quarantined)
 
-	if p.hardState == nil && slices.ContainsFunc(h.all, (*dirScan).isRaftPeer) {
-		actions = append(actions, "give up the Raft vote, so that this NameNode votes again only once another one is active")
+	if p.hardState == nil && slices.ContainsFunc(hist.all, (*dirScan).isRaftPeer) {
+		actions = append(actions, "give up the Raft vote, "+
+			"so that this NameNode votes again only once another one is active")
 	}
-	return RecoveryChoice{ID: fmt.Sprintf("keep-%d", p.last), What: strings.Join(actions, "; "), Loses: loses, plan: p}
+
+	return RecoveryChoice{
+		ID:    fmt.Sprintf("keep-%d", p.last),
+		What:  strings.Join(actions, "; "),
+		Loses: loses,
+		plan:  p,
+	}
 }
 
 // isLossless reports whether a repair provably keeps every transaction.
@@ -228,8 +248,12 @@ func (s *dirScan) isRaftPeer() bool { return s.hardState != nil || s.hardStateEr
 
 // mayContinueAfter reports whether a missing or faulty file may hide transactions after last.
 func (h *logHistory) mayContinueAfter(last dfs.TxID) bool {
-	isFaultyAndLater := func(c *segmentCopy) bool { return c.readErr != nil && (c.InProgress || c.Last > last) }
-	hasFaultyTail := slices.ContainsFunc(h.all, func(s *dirScan) bool { return slices.ContainsFunc(s.segments, isFaultyAndLater) })
+	isFaultyAndLater := func(c *segmentCopy) bool {
+		return c.readErr != nil && (c.InProgress || c.Last > last)
+	}
+	hasFaultyTail := slices.ContainsFunc(h.all, func(s *dirScan) bool {
+		return slices.ContainsFunc(s.segments, isFaultyAndLater)
+	})
 	return hasFaultyTail || h.checkLogDirsConfigured() != nil || h.checkEndOfLogKnown() != nil
 }
 
@@ -239,71 +263,73 @@ func (h *logHistory) mayContinueAfter(last dfs.TxID) bool {
 //
 // The new epoch is recorded last, so an interrupted repair is offered again. A directory that is
 // reattached later with the discarded transactions counts as diverged.
-func planRepair(h *logHistory, image *imageCopy, random uint32) *recoveryPlan {
-	log, last := h.findLogAfter(image.TxID, func(*segmentCopy) bool { return true })
-	p := newRecoveryPlan(h, image, log, last, random)
+func planRepair(hist *logHistory, image *imageCopy, random uint32) *recoveryPlan {
+	log, last := hist.findLogAfter(image.TxID, func(*segmentCopy) bool { return true })
+	plan := newRecoveryPlan(hist, image, log, last, random)
 
 	// A faulty hard state file may hold a later vote than the others.
-	hasFaultyVote := slices.ContainsFunc(h.all, func(s *dirScan) bool { return s.hardStateErr != nil })
-	if p.isLossless() && !hasFaultyVote {
-		p.hardState = h.newestHardState()
+	hasFaultyVote := slices.ContainsFunc(hist.all, func(s *dirScan) bool { return s.hardStateErr != nil })
+	if plan.isLossless() && !hasFaultyVote {
+		plan.hardState = hist.newestHardState()
 	}
 
+	// Give every log directory the readable part of each faulty segment.
 	var salvaged []string
-	for _, c := range log {
-		if c.isUsable() {
+	for _, segment := range log {
+		if segment.isUsable() {
 			continue
 		}
-		name := editlog.FinalizedSegmentName(c.First, c.last)
+		name := editlog.FinalizedSegmentName(segment.First, segment.last)
 		salvaged = append(salvaged, name)
-		for _, s := range h.scans {
-			if s.dir.role.holdsLog() {
-				p.addStep(s, recoveryStep{action: stepSalvage, name: name, segment: c})
+		for _, scan := range hist.scans {
+			if scan.dir.role.holdsLog() {
+				plan.addStep(scan, recoveryStep{action: stepSalvage, name: name, segment: segment})
 			}
 		}
 	}
 
-	for _, s := range h.all {
-		p.planQuarantine(s, salvaged)
-		if image.dir == nil && s.dir.role.holdsImages() {
-			p.addStep(s, recoveryStep{action: stepWriteFirstImage})
+	for _, scan := range hist.all {
+		plan.planQuarantine(scan, salvaged)
+		if image.dir == nil && scan.dir.role.holdsImages() {
+			plan.addStep(scan, recoveryStep{action: stepWriteFirstImage})
 		}
 	}
 
-	for _, s := range p.sortDirs() {
-		p.planEpochRecord(s)
-		if s.versionErr != nil {
-			p.addStep(s, recoveryStep{action: stepWriteVersion})
+	for _, scan := range plan.sortDirs() {
+		plan.planEpochRecord(scan)
+		if scan.versionErr != nil {
+			plan.addStep(scan, recoveryStep{action: stepWriteVersion})
 		}
 	}
-	return p
+	return plan
 }
 
 // planQuarantine adds the steps that quarantine what a repair discards in one directory. It spares
 // the segments that the repair has salvaged.
-func (p *recoveryPlan) planQuarantine(s *dirScan, salvaged []string) {
-	isDiverged, suffix := !slices.Contains(p.hist.scans, s), corruptSuffix
+func (p *recoveryPlan) planQuarantine(scan *dirScan, salvaged []string) {
+	isDiverged := !slices.Contains(p.hist.scans, scan)
+	suffix := corruptSuffix
 	lastKept := p.last
 	if isDiverged {
 		suffix = staleSuffix
-		lastKept = min(lastKept, lastTxIDBeforeDivergence(p.hist.mostCurrent, s))
+		lastKept = min(lastKept, lastTxIDBeforeDivergence(p.hist.mostCurrent, scan))
 	}
 	quarantine := func(name string) {
-		p.addStep(s, recoveryStep{action: stepQuarantine, name: name, suffix: suffix})
+		p.addStep(scan, recoveryStep{action: stepQuarantine, name: name, suffix: suffix})
 	}
 
-	if s.hardStateErr != nil {
+	if scan.hardStateErr != nil {
 		quarantine(hardStateFile)
 	}
-	for _, image := range s.images {
+	for _, image := range scan.images {
 		if image.readErr != nil || image.TxID > lastKept {
 			quarantine(image.Name)
 		}
 	}
-	for _, c := range s.segments {
-		isDiscarded := !c.isUsable() || c.First > p.last
-		if isDiverged || (isDiscarded && !slices.Contains(salvaged, c.Name)) {
-			quarantine(c.Name)
+	for _, segment := range scan.segments {
+		isDiscarded := !segment.isUsable() || segment.First > p.last
+		if isDiverged || (isDiscarded && !slices.Contains(salvaged, segment.Name)) {
+			quarantine(segment.Name)
 		}
 	}
 }
@@ -312,54 +338,58 @@ func (p *recoveryPlan) planQuarantine(s *dirScan, salvaged []string) {
 func (h *logHistory) describeDivergedTransactions() string {
 	var parts []string
 	for _, s := range h.diverged {
-		parts = append(
-			parts,
-			fmt.Sprintf("transactions %d to %d as recorded in %s", lastTxIDBeforeDivergence(h.mostCurrent, s)+1, s.lastAcknowledgedTxID(), s.dir.path),
-		)
+		first := lastTxIDBeforeDivergence(h.mostCurrent, s) + 1
+		parts = append(parts, fmt.Sprintf("transactions %d to %d as recorded in %s",
+			first, s.lastAcknowledgedTxID(), s.dir.path))
 	}
 	return strings.Join(parts, ", ")
 }
 
 // inspectDir reads all files of a directory, and adds their faults to its description.
-func inspectDir(fs vfs.FS, s *dirScan) DirReport {
-	rep := DirReport{Dir: s.dir.path, Cluster: s.cluster}
-	if s.blank {
-		rep.Problem = "not formatted; will be filled from another directory"
-		return rep
+func inspectDir(fs vfs.FS, scan *dirScan) DirReport {
+	report := DirReport{Dir: scan.dir.path, Cluster: scan.cluster}
+	if scan.blank {
+		report.Problem = "not formatted; will be filled from another directory"
+		return report
 	}
 
-	for _, f := range []FileReport{
-		{Name: versionFile, Fault: s.versionErr},
-		{Name: watermarkFile, Fault: s.watermarkErr},
-		{Name: hardStateFile, Fault: s.hardStateErr},
+	for _, file := range []FileReport{
+		{Name: versionFile, Fault: scan.versionErr},
+		{Name: watermarkFile, Fault: scan.watermarkErr},
+		{Name: hardStateFile, Fault: scan.hardStateErr},
 	} {
-		if f.Fault != nil {
-			rep.Files = append(rep.Files, f)
+		if file.Fault != nil {
+			report.Files = append(report.Files, file)
 		}
 	}
 
-	for _, image := range s.images {
-		image.readErr = verifyImage(fs, s.dir.cur, image.Name, s.cluster)
-		rep.Files = append(rep.Files, FileReport{Name: image.Name, First: image.TxID, Last: image.TxID, Fault: image.readErr})
+	for _, image := range scan.images {
+		image.readErr = verifyImage(fs, scan.dir.cur, image.Name, scan.cluster)
+		report.Files = append(report.Files, FileReport{
+			Name:  image.Name,
+			First: image.TxID,
+			Last:  image.TxID,
+			Fault: image.readErr,
+		})
 	}
 
-	for _, c := range s.segments {
-		if c.readErr == nil && !c.InProgress {
-			c.readErr = c.readToEnd(fs, s.cluster, true)
+	for _, segment := range scan.segments {
+		if segment.readErr == nil && !segment.InProgress {
+			segment.readErr = segment.readToEnd(fs, scan.cluster, true)
 		}
-		if mayBeIntact(c.readErr) && !c.badHeader {
+		if mayBeIntact(segment.readErr) && !segment.badHeader {
 			// Find the last batch before the bad sector. The segment's error is known already.
-			_ = c.readToEnd(fs, s.cluster, false)
-			c.lastDurable = max(c.lastDurable, c.last)
+			_ = segment.readToEnd(fs, scan.cluster, false)
+			segment.lastDurable = max(segment.lastDurable, segment.last)
 		}
 
-		f := FileReport{Name: c.Name, First: c.First, Last: c.last, Fault: c.readErr}
-		if c.torn != nil {
-			f.Note = c.torn.Error()
+		file := FileReport{Name: segment.Name, First: segment.First, Last: segment.last, Fault: segment.readErr}
+		if segment.torn != nil {
+			file.Note = segment.torn.Error()
 		}
-		rep.Files = append(rep.Files, f)
+		report.Files = append(report.Files, file)
 	}
-	return rep
+	return report
 }
 
 func verifyImage(fs vfs.FS, dir, name string, cluster dfs.ClusterInfo) error {
@@ -373,19 +403,19 @@ func verifyImage(fs vfs.FS, dir, name string, cluster dfs.ClusterInfo) error {
 // readToEnd verifies a segment, and records how far it is readable.
 func (c *segmentCopy) readToEnd(fs vfs.FS, cluster dfs.ClusterInfo, readAhead bool) error {
 	c.last = c.First - 1
-	r, err := editlog.OpenReader(fs, c.dir.cur, c.Segment, &cluster)
+	reader, err := editlog.OpenReader(fs, c.dir.cur, c.Segment, &cluster)
 	if err != nil {
 		return err
 	}
-	defer r.Close()
+	defer reader.Close()
 	if !readAhead {
-		r.DisableReadAhead()
+		reader.DisableReadAhead()
 	}
 
 	for err == nil {
-		_, err = r.Next()
+		_, err = reader.Next()
 	}
-	c.last, c.end = r.NextTx()-1, r.Offset()
+	c.last, c.end = reader.NextTx()-1, reader.Offset()
 	if err == io.EOF {
 		return nil
 	}
@@ -404,26 +434,29 @@ func (r Repairer) Recover(choiceID string) (err error) {
 			err = errors.Join(err, d.releaseLock())
 		}
 	}()
+
 	for _, d := range newNameDirs(r.Names, r.Edits) {
-		var inUse *DirLockedError
-		if err := d.acquireLock(fs); errors.As(err, &inUse) {
+		err := d.acquireLock(fs)
+		if errors.As(err, new(*DirLockedError)) {
 			return err
-		} else if err == nil {
+		}
+		if err == nil {
 			locked = append(locked, d)
 		}
 	}
 
-	rep, err := Inspect(fs, r.Names, r.Edits...)
+	report, err := Inspect(fs, r.Names, r.Edits...)
 	if err != nil {
 		return err
 	}
-	for _, c := range rep.Choices {
-		if c.ID == choiceID {
-			if err := c.quarantineHardState(fs); err != nil {
+
+	for _, choice := range report.Choices {
+		if choice.ID == choiceID {
+			if err := choice.quarantineHardState(fs); err != nil {
 				return err
 			}
-			c.plan.initialState = r.InitialState
-			return c.apply(fs)
+			choice.plan.initialState = r.InitialState
+			return choice.apply(fs)
 		}
 	}
 	return dfs.Errorf(dfs.IllegalArgument, "journal: the repair %q is not available", choiceID)
@@ -436,6 +469,7 @@ func (c *RecoveryChoice) quarantineHardState(fs vfs.FS) error {
 	if c.plan.hardState != nil {
 		return nil
 	}
+
 	for _, s := range c.plan.hist.all {
 		if s.hardState != nil {
 			if err := quarantineFile(fs, s.dir.cur, hardStateFile, staleSuffix); err != nil {

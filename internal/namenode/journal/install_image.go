@@ -40,18 +40,19 @@ type IncomingImage struct {
 
 // ReceiveImage starts receiving an image from another peer.
 func (r *ReplicatedLog) ReceiveImage() (*IncomingImage, error) {
-	in, _ := r.activeAndFailedDirs()
-	d := findDirWithRole(in, dirRole.holdsImages)
+	active, _ := r.activeAndFailedDirs()
+	d := findDirWithRole(active, dirRole.holdsImages)
 	if d == nil {
 		return nil, errors.New("journal: no name directory for images is left")
 	}
-	at := &IncomingImage{r: r, dir: d.cur, temp: vfs.TempFileName(path.Join(d.cur, "fsimage_"), 1)}
-	_ = r.opt.FS.Remove(at.temp) // remove the temporary file of an aborted transfer, if any
+
+	image := &IncomingImage{r: r, dir: d.cur, temp: vfs.TempFileName(path.Join(d.cur, "fsimage_"), 1)}
+	_ = r.opt.FS.Remove(image.temp) // remove the temporary file of an aborted transfer, if any
 	var err error
-	if at.file, err = r.opt.FS.Create(at.temp); err != nil {
+	if image.file, err = r.opt.FS.Create(image.temp); err != nil {
 		return nil, fmt.Errorf("journal: receive an image: %w", err)
 	}
-	return at, nil
+	return image, nil
 }
 
 // imageSyncBytes is how many bytes of an fsimage are received between background syncs. A single
@@ -97,23 +98,27 @@ func (in *IncomingImage) Install(index, term uint64) error {
 	if err == nil {
 		err = in.file.Sync()
 	}
-	if cerr := in.file.Close(); err == nil {
-		err = cerr
+	if closeErr := in.file.Close(); err == nil {
+		err = closeErr
 	}
+
 	var pos RaftPosition
 	if err == nil {
 		pos, err = in.verify()
 	}
 	if err == nil && (pos.Index != index || pos.Term != term) {
-		err = dfs.Errorf(dfs.Corrupt, "journal: the image is for entry %d in term %d, but was sent as entry %d in term %d", pos.Index, pos.Term, index, term)
+		err = dfs.Errorf(dfs.Corrupt, "journal: the image is for entry %d in term %d, "+
+			"but was sent as entry %d in term %d", pos.Index, pos.Term, index, term)
 	}
 	if err == nil && pos.Index <= r.AppliedPosition().Index {
-		err = dfs.Errorf(dfs.IllegalState, "journal: the image of entry %d is out of date: entry %d is already applied", pos.Index, r.AppliedPosition().Index)
+		err = dfs.Errorf(dfs.IllegalState, "journal: the image of entry %d is out of date: "+
+			"entry %d is already applied", pos.Index, r.AppliedPosition().Index)
 	}
 	if err != nil {
 		_ = r.opt.FS.Remove(in.temp) // best-effort cleanup; the original error is returned
 		return err
 	}
+
 	name := fsimage.ImageFileName(pos.TxID)
 	if err := renameTempFileAndSyncDir(r.opt.FS, in.dir, path.Base(in.temp), name); err != nil {
 		return err
@@ -121,10 +126,12 @@ func (in *IncomingImage) Install(index, term uint64) error {
 	if err := in.copyToOtherDirs(name); err != nil {
 		return err
 	}
+
 	r.checkpoints.lastImageTxID.Store(uint64(pos.TxID))
-	if have, err := r.Entry(index); err == nil && have.Term == term {
+	if entry, err := r.Entry(index); err == nil && entry.Term == term {
 		return nil // the log agrees with the fsimage, so its later entries stay valid
 	}
+
 	return r.runOnLogWriter(func() error {
 		if err := r.log.startNewLogAfterImage(pos.TxID); err != nil {
 			r.stopWithFatalError(err)
@@ -157,11 +164,12 @@ func (in *IncomingImage) copyToOtherDirs(name string) error {
 			continue
 		}
 		if err := copyFile(in.r.opt.FS, in.dir, d.cur, name); err != nil {
-			if derr := in.r.runOnLogWriter(func() error {
+			dropErr := in.r.runOnLogWriter(func() error {
 				in.r.dropDir(d, err)
 				return nil
-			}); derr != nil {
-				return derr
+			})
+			if dropErr != nil {
+				return dropErr
 			}
 		}
 	}
@@ -176,6 +184,7 @@ func (w *logWriter) startNewLogAfterImage(last dfs.TxID) error {
 	if err := w.recordTruncation(last); err != nil {
 		return err
 	}
+
 	for _, d := range w.s.dirs {
 		if d.imageOnlyActive {
 			if _, err := fsimage.PurgeOldImages(w.s.opt.FS, d.cur, 1); err != nil {
@@ -183,14 +192,16 @@ func (w *logWriter) startNewLogAfterImage(last dfs.TxID) error {
 			}
 		}
 	}
-	err := w.forEachLogDir(func(d *nameDir) error {
+
+	discardOldFiles := func(d *nameDir) error {
 		err := discardLogSegments(w.s.opt.FS, d.cur, last)
 		if d.role.holdsImages() { // purge the older fsimages, whose edit log has been discarded
-			_, perr := fsimage.PurgeOldImages(w.s.opt.FS, d.cur, 1)
-			err = errors.Join(err, perr)
+			_, purgeErr := fsimage.PurgeOldImages(w.s.opt.FS, d.cur, 1)
+			err = errors.Join(err, purgeErr)
 		}
 		return err
-	}, nil)
+	}
+	err := w.forEachLogDir(discardOldFiles, nil)
 	if err == nil {
 		err = w.forEachLogDir(w.startSegment, nil)
 	}
@@ -213,9 +224,9 @@ func discardLogSegments(fs vfs.FS, dir string, last dfs.TxID) error {
 
 // Restore loads the newest image into the state machine, after Install.
 func (r *ReplicatedLog) Restore() error {
-	in, _ := r.activeAndFailedDirs()
+	active, _ := r.activeAndFailedDirs()
 	var errs []error
-	for _, d := range in {
+	for _, d := range active {
 		if !d.role.holdsImages() {
 			continue
 		}
@@ -224,12 +235,14 @@ func (r *ReplicatedLog) Restore() error {
 			errs = append(errs, err)
 			continue
 		}
-		rec := &recovery{fs: r.opt.FS, machine: r.opt.Machine, lock: r.opt.Lock, cluster: r.cluster}
-		if err := rec.loadImageCopy(&imageCopy{Image: images[0], dir: d}); err != nil {
+
+		loader := &recovery{fs: r.opt.FS, machine: r.opt.Machine, lock: r.opt.Lock, cluster: r.cluster}
+		if err := loader.loadImageCopy(&imageCopy{Image: images[0], dir: d}); err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		pos := rec.raft.pos
+
+		pos := loader.raft.pos
 		r.opt.Lock.Lock()
 		r.applied.Store(&pos)
 		r.opt.Lock.Unlock()
@@ -238,6 +251,7 @@ func (r *ReplicatedLog) Restore() error {
 		r.applyNotifier.notify()
 		return nil
 	}
+
 	err := fmt.Errorf("journal: the image that was received can't be loaded: %w", errors.Join(errs...))
 	r.stopWithFatalError(err)
 	return err
@@ -254,25 +268,26 @@ type OutgoingImage struct {
 // NewestImage opens the newest fsimage so that it can be sent to a follower. It returns ErrNoEntry
 // if no image has been saved since the Raft group was formed.
 func (r *ReplicatedLog) NewestImage() (*OutgoingImage, error) {
-	in, _ := r.activeAndFailedDirs()
+	active, _ := r.activeAndFailedDirs()
 	err := ErrNoEntry
-	for _, d := range in {
+	for _, d := range active {
 		if !d.role.holdsImages() {
 			continue
 		}
-		images, lerr := fsimage.ListImages(r.opt.FS, d.cur)
-		if lerr != nil || len(images) == 0 {
+		images, listErr := fsimage.ListImages(r.opt.FS, d.cur)
+		if listErr != nil || len(images) == 0 {
 			continue
 		}
-		sent, oerr := r.openOutgoingImage(d.cur, images[0])
-		if oerr != nil {
-			err = oerr
+
+		outgoing, openErr := r.openOutgoingImage(d.cur, images[0])
+		if openErr != nil {
+			err = openErr
 			continue
 		}
-		if sent.Position.Index != 0 {
-			return sent, nil
+		if outgoing.Position.Index != 0 {
+			return outgoing, nil
 		}
-		_ = sent.Close() // an fsimage saved before the Raft group existed cannot be sent
+		_ = outgoing.Close() // an fsimage saved before the Raft group existed cannot be sent
 	}
 	return nil, err
 }
@@ -283,22 +298,29 @@ func (r *ReplicatedLog) openOutgoingImage(dir string, image fsimage.Image) (*Out
 		return nil, err
 	}
 	defer img.Close()
+
 	pos, err := readImageRaftPosition(img)
 	if err != nil {
 		return nil, err
 	}
+
 	file, err := r.opt.FS.Open(path.Join(dir, image.Name))
 	if err != nil {
 		return nil, err
 	}
-	return &OutgoingImage{Reader: io.NewSectionReader(file, 0, img.Size()), Closer: file, Position: pos, Size: img.Size()}, nil
+	return &OutgoingImage{
+		Reader:   io.NewSectionReader(file, 0, img.Size()),
+		Closer:   file,
+		Position: pos,
+		Size:     img.Size(),
+	}, nil
 }
 
 // SaveFreshImage saves a new fsimage to send to followers when the log entries or image that they
 // need are unreadable. It first quarantines each directory's newest image if that is corrupt.
 func (r *ReplicatedLog) SaveFreshImage(ctx context.Context) error {
-	in, _ := r.activeAndFailedDirs()
-	for _, d := range in {
+	active, _ := r.activeAndFailedDirs()
+	for _, d := range active {
 		if !d.role.holdsImages() {
 			continue
 		}
@@ -306,14 +328,18 @@ func (r *ReplicatedLog) SaveFreshImage(ctx context.Context) error {
 		if err != nil || len(images) == 0 {
 			continue // the checkpoint will report the directory's problem
 		}
+
 		err = verifyImage(r.opt.FS, d.cur, images[0].Name, r.cluster)
 		if !dfs.Is(err, dfs.Corrupt) && !errors.Is(err, fsimage.ErrNotImage) {
 			continue
 		}
-		to, aerr := fsimage.Quarantine(r.opt.FS, d.cur, images[0].Name)
-		r.opt.Logger.Error("quarantined a corrupt image", "dir", d.path, "as", to, "err", errors.Join(err, aerr))
+
+		newName, renameErr := fsimage.Quarantine(r.opt.FS, d.cur, images[0].Name)
+		r.opt.Logger.Error("quarantined a corrupt image",
+			"dir", d.path, "as", newName, "err", errors.Join(err, renameErr))
 		r.checkpoints.lastImageTxID.Store(noImageTxID)
 	}
+
 	_, err := r.Checkpoint(ctx)
 	return err
 }

@@ -21,13 +21,13 @@ import (
 // epochHistory returns the directory's record of past epochs (runs of the NameNode), each with its
 // first TxID, oldest first.
 func (s *dirScan) epochHistory() (starts []epochStart) {
-	if s.mark != nil {
-		starts = slices.Clone(s.mark.starts)
-	}
 	known := uint64(0)
 	if s.mark != nil {
+		starts = slices.Clone(s.mark.starts)
 		known = s.mark.lastEpoch()
 	}
+
+	// Add the later epochs that only the segment headers show.
 	for _, c := range s.segments {
 		if c.epoch > known {
 			starts = append(starts, epochStart{epoch: c.epoch, first: c.First})
@@ -41,13 +41,15 @@ func (s *dirScan) epochHistory() (starts []epochStart) {
 // an epoch. That is noForkPoint for the newest epoch, and 0 for one that the log never had.
 func lastTxIDOfEpoch(starts []epochStart, epoch uint64) dfs.TxID {
 	last := noForkPoint
-	isKnown := len(starts) == 0 || startupCountOfEpoch(epoch) < startupCountOfEpoch(starts[0].epoch) // the list is of limited length
+	// The list is of limited length, so an epoch from before its first entry counts as known.
+	isKnown := len(starts) == 0 || startupCountOfEpoch(epoch) < startupCountOfEpoch(starts[0].epoch)
 	for _, start := range starts {
 		isKnown = isKnown || start.epoch == epoch
 		if start.epoch > epoch {
 			last = min(last, start.first-1)
 		}
 	}
+
 	if !isKnown {
 		return 0
 	}
@@ -81,24 +83,25 @@ const noForkPoint = ^dfs.TxID(0)
 //	b:  epoch 3 from 1, epoch 5 from 200, epoch 6 from 280
 //	    epoch 5 is the newest common one; b left it after 279 and a after 309, so the result is 279
 func lastTxIDBeforeDivergence(a, b *dirScan) dfs.TxID {
-	la, lb := a.epochHistory(), b.epochHistory()
-	if len(la) == 0 || len(lb) == 0 {
+	startsA, startsB := a.epochHistory(), b.epochHistory()
+	if len(startsA) == 0 || len(startsB) == 0 {
 		return noForkPoint
 	}
 
-	for i := len(la) - 1; i >= 0; i-- {
-		for k := len(lb) - 1; k >= 0; k-- {
-			if la[i].epoch == lb[k].epoch {
-				return min(lastTxIDOfEpoch(la, la[i].epoch), lastTxIDOfEpoch(lb, la[i].epoch))
+	for i := len(startsA) - 1; i >= 0; i-- {
+		for k := len(startsB) - 1; k >= 0; k-- {
+			if startsA[i].epoch == startsB[k].epoch {
+				common := startsA[i].epoch
+				return min(lastTxIDOfEpoch(startsA, common), lastTxIDOfEpoch(startsB, common))
 			}
 		}
 	}
 
-	newA, newB := la[len(la)-1].epoch, lb[len(lb)-1].epoch
-	historiesOverlap := startupCountOfEpoch(la[0].epoch) <= startupCountOfEpoch(newB) &&
-		startupCountOfEpoch(lb[0].epoch) <= startupCountOfEpoch(newA)
+	newestA, newestB := startsA[len(startsA)-1].epoch, startsB[len(startsB)-1].epoch
+	historiesOverlap := startupCountOfEpoch(startsA[0].epoch) <= startupCountOfEpoch(newestB) &&
+		startupCountOfEpoch(startsB[0].epoch) <= startupCountOfEpoch(newestA)
 	if historiesOverlap {
-		return min(la[0].first, lb[0].first) - 1
+		return min(startsA[0].first, startsB[0].first) - 1
 	}
 	return noForkPoint // one directory lags so far that the two record no epoch in common
 }
@@ -108,7 +111,8 @@ func lastTxIDBeforeDivergence(a, b *dirScan) dfs.TxID {
 func isLogPrefixOf(s, b *dirScan) bool {
 	last := s.lastAcknowledgedTxID()
 	if s.mark == nil && s.newestEpoch() > b.newestEpoch() {
-		last = s.lastDurableTxID() // nothing says that the last batch of the later run was not acknowledged
+		// Nothing says that the last batch of the later run was not acknowledged.
+		last = s.lastDurableTxID()
 	}
 	return last <= lastTxIDBeforeDivergence(s, b)
 }
@@ -117,23 +121,23 @@ func isLogPrefixOf(s, b *dirScan) bool {
 // if the logs have diverged. Among equal logs, the newest epoch wins.
 func mostCurrentDirs(scans []*dirScan) (heads []*dirScan) {
 	newestFirst := func(a, b *dirScan) int { return cmp.Compare(b.newestEpoch(), a.newestEpoch()) }
-	order := slices.SortedStableFunc(slices.Values(scans), newestFirst)
+	sorted := slices.SortedStableFunc(slices.Values(scans), newestFirst)
 
-	for i, s := range order {
-		follows := false
-		for k, other := range order {
+	for i, scan := range sorted {
+		isBehind := false
+		for k, other := range sorted {
 			// Equal logs are prefixes of each other, so the order decides between them.
-			if i != k && isLogPrefixOf(s, other) && (!isLogPrefixOf(other, s) || k < i) {
-				follows = true
+			if i != k && isLogPrefixOf(scan, other) && (!isLogPrefixOf(other, scan) || k < i) {
+				isBehind = true
 			}
 		}
-		if !follows {
-			heads = append(heads, s)
+		if !isBehind {
+			heads = append(heads, scan)
 		}
 	}
 
 	if len(heads) == 0 { // the directories' epoch histories contradict each other
-		return order[:min(1, len(order))]
+		return sorted[:min(1, len(sorted))]
 	}
 	return heads
 }
@@ -143,35 +147,33 @@ func (h *logHistory) checkDivergence() error {
 	if len(h.diverged) == 0 {
 		return nil
 	}
+
 	var parts []string
 	for _, s := range append([]*dirScan{h.mostCurrent}, h.diverged...) {
 		parts = append(parts, fmt.Sprintf("%s has transactions up to %d", s.dir.path, s.lastAcknowledgedTxID()))
 	}
-	return dfs.Errorf(
-		dfs.Corrupt,
-		"journal: the name directories diverge after transaction %d, and each has acknowledged transactions that another one is missing: %s",
-		h.lastCommonTxID(),
-		strings.Join(parts, "; "),
-	)
+	return dfs.Errorf(dfs.Corrupt, "journal: the name directories diverge after transaction %d, "+
+		"and each has acknowledged transactions that another one is missing: %s",
+		h.lastCommonTxID(), strings.Join(parts, "; "))
 }
 
 // checkLogDirsConfigured returns an error if the NameNode last wrote its edit log to separate edits
 // directories that are no longer in the configuration.
 func (h *logHistory) checkLogDirsConfigured() error {
-	for _, s := range h.scans {
-		if s.mark == nil || !s.mark.logElsewhere {
+	for _, scan := range h.scans {
+		if scan.mark == nil || !scan.mark.logElsewhere {
 			continue
 		}
-		found := slices.ContainsFunc(h.scans, func(o *dirScan) bool {
-			return (o.mark == nil || !o.mark.logElsewhere) && o.newestEpoch() >= s.mark.lastEpoch()
-		})
-		if !found {
-			return dfs.Errorf(
-				dfs.Corrupt,
-				"journal: the previous run stored the edit log separately from the images in %s, and none of the directories has it: %s; list its directories in dfs.namenode.edits.dir",
-				s.dir.path,
-				h.dirPaths(),
-			)
+
+		hasLog := func(other *dirScan) bool {
+			holdsLog := other.mark == nil || !other.mark.logElsewhere
+			return holdsLog && other.newestEpoch() >= scan.mark.lastEpoch()
+		}
+		if !slices.ContainsFunc(h.scans, hasLog) {
+			return dfs.Errorf(dfs.Corrupt,
+				"journal: the previous run stored the edit log separately from the images in %s, "+
+					"and none of the directories has it: %s; list its directories in dfs.namenode.edits.dir",
+				scan.dir.path, h.dirPaths())
 		}
 	}
 	return nil
@@ -182,33 +184,36 @@ func (h *logHistory) checkLogDirsConfigured() error {
 func (h *logHistory) checkEndOfLogKnown() error {
 	var known bool
 	var reach dfs.TxID
-	var errs []error
-	for _, s := range h.scans {
-		if s.recordsEndOfLog() {
-			known, reach = true, max(reach, s.lastDurableTxID())
+	for _, scan := range h.scans {
+		if scan.recordsEndOfLog() {
+			known = true
+			reach = max(reach, scan.lastDurableTxID())
 		}
 	}
 
 	var dirs []string
-	for _, s := range h.scans {
-		isAhead := func(c *segmentCopy) bool { return c.lastAcked > reach }
-		if !known || (!s.recordsEndOfLog() && slices.ContainsFunc(s.segments, isAhead)) {
-			dirs, errs = append(dirs, s.dir.cur), append(errs, s.watermarkErr)
+	var errs []error
+	isAhead := func(c *segmentCopy) bool { return c.lastAcked > reach }
+	for _, scan := range h.scans {
+		if !known || (!scan.recordsEndOfLog() && slices.ContainsFunc(scan.segments, isAhead)) {
+			dirs = append(dirs, scan.dir.cur)
+			errs = append(errs, scan.watermarkErr)
 		}
 	}
 	if len(dirs) == 0 {
 		return nil
 	}
-	return errors.Join(dfs.Errorf(dfs.Corrupt, "journal: the edit log has no usable watermark in %s, "+
-		"so edits after transaction %d may be missing",
-		strings.Join(dirs, ", "), h.lastDurable), errors.Join(errs...))
+
+	noWatermark := dfs.Errorf(dfs.Corrupt, "journal: the edit log has no usable watermark in %s, "+
+		"so edits after transaction %d may be missing", strings.Join(dirs, ", "), h.lastDurable)
+	return errors.Join(noWatermark, errors.Join(errs...))
 }
 
 // lastCommonTxID returns the last transaction that all diverged name directories share.
 func (h *logHistory) lastCommonTxID() dfs.TxID {
-	at := noForkPoint
+	last := noForkPoint
 	for _, s := range h.diverged {
-		at = min(at, lastTxIDBeforeDivergence(h.mostCurrent, s))
+		last = min(last, lastTxIDBeforeDivergence(h.mostCurrent, s))
 	}
-	return at
+	return last
 }

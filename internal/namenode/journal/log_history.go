@@ -36,40 +36,40 @@ type logHistory struct {
 // that has every acknowledged transaction. If the logs have diverged, there are several candidates
 // for that role; chosen selects one, and the others count as diverged.
 func newLogHistory(scans []*dirScan, chosen int) *logHistory {
-	h := new(logHistory)
-	for _, s := range scans {
-		h.all = append(h.all, s.clone())
+	hist := new(logHistory)
+	for _, scan := range scans {
+		hist.all = append(hist.all, scan.clone())
 	}
-	markBadHeaderSegmentsNonEmpty(h.all)
-	applyRaftTruncationsToScans(h.all)
+	markBadHeaderSegmentsNonEmpty(hist.all)
+	applyRaftTruncationsToScans(hist.all)
 
-	candidates := mostCurrentDirs(h.all)
+	candidates := mostCurrentDirs(hist.all)
 	if len(candidates) == 0 {
-		return h
+		return hist
 	}
-	h.mostCurrent = candidates[chosen]
-	h.diverged = slices.Delete(candidates, chosen, chosen+1)
-	h.epoch = h.mostCurrent.newestEpoch()
+	hist.mostCurrent = candidates[chosen]
+	hist.diverged = slices.Delete(candidates, chosen, chosen+1)
+	hist.epoch = hist.mostCurrent.newestEpoch()
 
-	for _, s := range h.all {
-		if !isLogPrefixOf(s, h.mostCurrent) {
+	for _, scan := range hist.all {
+		if !isLogPrefixOf(scan, hist.mostCurrent) {
 			continue
 		}
-		h.scans = append(h.scans, s)
-		if starts := s.epochHistory(); s.newestEpoch() == h.epoch && len(starts) > len(h.starts) {
-			h.starts = starts // a directory without a watermark knows only some of the epochs
+		hist.scans = append(hist.scans, scan)
+		if starts := scan.epochHistory(); scan.newestEpoch() == hist.epoch && len(starts) > len(hist.starts) {
+			hist.starts = starts // a directory without a watermark knows only some of the epochs
 		}
 	}
 
-	for _, s := range h.scans {
-		for _, c := range s.segments {
-			if c.epoch != 0 {
-				c.invalidateTxnsAfter(lastTxIDOfEpoch(h.starts, c.epoch))
+	for _, scan := range hist.scans {
+		for _, segment := range scan.segments {
+			if segment.epoch != 0 {
+				segment.invalidateTxnsAfter(lastTxIDOfEpoch(hist.starts, segment.epoch))
 			}
 		}
-		h.lastDurable = max(h.lastDurable, s.lastDurableTxID())
+		hist.lastDurable = max(hist.lastDurable, scan.lastDurableTxID())
 	}
-	return h
+	return hist
 }
 
 // lastDurableTxID returns the last transaction that the directory's files show was durable.
@@ -116,11 +116,14 @@ func (h *logHistory) newestEpoch() (epoch uint64) {
 // file gets its name.
 func markBadHeaderSegmentsNonEmpty(scans []*dirScan) {
 	hasReadableCopy := func(c *segmentCopy) bool {
-		isCopy := func(o *segmentCopy) bool {
-			return !o.badHeader && o.First == c.First && (c.epoch == 0 || o.epoch == c.epoch)
+		isCopy := func(other *segmentCopy) bool {
+			return !other.badHeader && other.First == c.First && (c.epoch == 0 || other.epoch == c.epoch)
 		}
-		return slices.ContainsFunc(scans, func(s *dirScan) bool { return slices.ContainsFunc(s.segments, isCopy) })
+		return slices.ContainsFunc(scans, func(s *dirScan) bool {
+			return slices.ContainsFunc(s.segments, isCopy)
+		})
 	}
+
 	for _, s := range scans {
 		for _, c := range s.segments {
 			mayBeLast := c.InProgress && (c.epoch != 0 || s.mark == nil) // see scanDir
@@ -142,13 +145,17 @@ func (h *logHistory) listImages() (images []*imageCopy) {
 
 // findLogAfter returns the accepted segments that continue from an image without a gap, and the
 // last transaction that they reach.
-func (h *logHistory) findLogAfter(image dfs.TxID, accept func(*segmentCopy) bool) (log []*segmentCopy, last dfs.TxID) {
-	for last = image; ; {
-		c := h.findLongestCopy(last+1, accept)
-		if c == nil {
+func (h *logHistory) findLogAfter(
+	image dfs.TxID, accept func(*segmentCopy) bool,
+) (log []*segmentCopy, last dfs.TxID) {
+	last = image
+	for {
+		segment := h.findLongestCopy(last+1, accept)
+		if segment == nil {
 			return log, last
 		}
-		log, last = append(log, c), c.last
+		log = append(log, segment)
+		last = segment.last
 	}
 }
 
@@ -185,7 +192,8 @@ func (h *logHistory) explainGap(image, tx dfs.TxID) error {
 			"if the missing segment still exists, put it back", image, tx, next.First-1, next)
 	}
 	return dfs.Errorf(dfs.Corrupt, "journal: the edit log ends too early after the image of transaction %d: "+
-		"transactions %d to %d are in no name directory; %s", image, tx, h.lastDurable, h.describeEvidenceOfTxID(h.lastDurable))
+		"transactions %d to %d are in no name directory; %s",
+		image, tx, h.lastDurable, h.describeEvidenceOfTxID(h.lastDurable))
 }
 
 // findSegmentAfter returns the first segment that begins after transaction tx, or nil.
@@ -212,7 +220,8 @@ func (h *logHistory) describeEvidenceOfTxID(tx dfs.TxID) string {
 			}
 		}
 		if len(s.images) > 0 && s.images[0].TxID >= tx {
-			return fmt.Sprintf("%s/%s is an image of transaction %d", s.dir.cur, s.images[0].Name, s.images[0].TxID)
+			return fmt.Sprintf("%s/%s is an image of transaction %d",
+				s.dir.cur, s.images[0].Name, s.images[0].TxID)
 		}
 	}
 	return "no file shows which one held them"
@@ -221,22 +230,25 @@ func (h *logHistory) describeEvidenceOfTxID(tx dfs.TxID) string {
 // describeMissingLogTail returns error text that compares the log's recorded end with the segment
 // that was actually found in the name directory.
 func (s *dirScan) describeMissingLogTail() string {
-	m := s.mark
-	text := fmt.Sprintf("%s/%s records that transaction %d was durable", s.dir.cur, watermarkFile, m.durable)
-	if m.durable < m.segment {
-		return fmt.Sprintf("%s, at the end of the segment before transaction %d", text, m.segment)
+	mark := s.mark
+	text := fmt.Sprintf("%s/%s records that transaction %d was durable", s.dir.cur, watermarkFile, mark.durable)
+	if mark.durable < mark.segment {
+		return fmt.Sprintf("%s, at the end of the segment before transaction %d", text, mark.segment)
 	}
-	text = fmt.Sprintf("%s, in the segment that began with %d and before its offset %d", text, m.segment, m.end)
-	for _, c := range s.segments {
+
+	text = fmt.Sprintf("%s, in the segment that began with %d and before its offset %d",
+		text, mark.segment, mark.end)
+	for _, segment := range s.segments {
 		switch {
-		case c.First != m.segment:
+		case segment.First != mark.segment:
 			continue
-		case c.torn != nil:
-			return fmt.Sprintf("%s, but %v", text, c.torn)
-		case c.InProgress:
-			return fmt.Sprintf("%s, but %s ends with transaction %d at offset %d", text, c, c.last, c.end)
+		case segment.torn != nil:
+			return fmt.Sprintf("%s, but %v", text, segment.torn)
+		case segment.InProgress:
+			return fmt.Sprintf("%s, but %s ends with transaction %d at offset %d",
+				text, segment, segment.last, segment.end)
 		}
-		return fmt.Sprintf("%s, which is %s", text, c)
+		return fmt.Sprintf("%s, which is %s", text, segment)
 	}
-	return fmt.Sprintf("%s, but there is no %s/%s", text, s.dir.cur, editlog.InProgressSegmentName(m.segment))
+	return fmt.Sprintf("%s, but there is no %s/%s", text, s.dir.cur, editlog.InProgressSegmentName(mark.segment))
 }
