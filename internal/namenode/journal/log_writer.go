@@ -36,7 +36,7 @@ type logWriter struct {
 	unused chan struct{}
 
 	batchBuf []*editlog.Batch // scratch list of the batches to append, to avoid allocation
-	// The log ends with an empty batch that marks all edits as synced.
+	// hasSyncMarker is set if the log ends with an empty batch that marks all edits as synced.
 	hasSyncMarker     bool
 	syncMarker        editlog.Batch // the empty batch that is appended as a sync marker
 	idleTimer         *time.Timer
@@ -98,8 +98,8 @@ func (w *logWriter) resetIdleTimer() {
 // watermark files, which are synced only periodically. It drops a directory that fails, and returns
 // an error if none remains.
 func (w *logWriter) appendAndSync(batches ...*editlog.Batch) error {
-	every := w.s.opt.SyncMarkerDelay
-	watermarkSyncDue := every > 0 && time.Since(w.lastWatermarkSync) >= every
+	syncInterval := w.s.opt.SyncMarkerDelay
+	watermarkSyncDue := syncInterval > 0 && time.Since(w.lastWatermarkSync) >= syncInterval
 	if watermarkSyncDue {
 		w.lastWatermarkSync = time.Now()
 	}
@@ -118,10 +118,10 @@ func (w *logWriter) appendAndSync(batches ...*editlog.Batch) error {
 		}
 		// The watermark file still describes the previous append, so the two syncs may finish in
 		// either order.
-		marked := make(chan error, 1)
-		go func() { marked <- d.mark.sync() }()
+		syncResult := make(chan error, 1)
+		go func() { syncResult <- d.mark.sync() }()
 		err := d.log.Append(w.batchBuf...)
-		return errors.Join(err, <-marked)
+		return errors.Join(err, <-syncResult)
 	}
 	err := w.forEachLogDir(appendToDir, encode)
 	if err != nil {
@@ -144,9 +144,9 @@ func (w *logWriter) appendAndSync(batches ...*editlog.Batch) error {
 }
 
 // updateWatermark writes the directory's watermark file, adding its current log offset.
-func (d *nameDir) updateWatermark(w watermark) error {
-	w.end = d.log.Size()
-	return d.mark.write(&w)
+func (d *nameDir) updateWatermark(mark watermark) error {
+	mark.end = d.log.Size()
+	return d.mark.write(&mark)
 }
 
 func (w *logWriter) writeAppliedTxIDToWatermarks() error {
@@ -161,53 +161,56 @@ func (w *logWriter) syncWatermarks() error {
 
 // raiseIDFloors durably raises the lower bounds for new block IDs and generation stamps. They are
 // stored outside the edit log, so no ID is reused even if the log's tail is lost.
-func (w *logWriter) raiseIDFloors(f Floors) error {
+func (w *logWriter) raiseIDFloors(floors Floors) error {
 	if err := w.s.fatalError(); err != nil {
 		return err
 	}
-	f = w.mark.floors.fieldwiseMax(f)
-	if f == w.mark.floors {
+
+	floors = w.mark.floors.fieldwiseMax(floors)
+	if floors == w.mark.floors {
 		return nil
 	}
-	w.mark.floors = f
-	err := w.forEachLogDir(func(d *nameDir) error {
+
+	w.mark.floors = floors
+	writeAndSync := func(d *nameDir) error {
 		if err := d.updateWatermark(w.mark); err != nil {
 			return err
 		}
 		return d.mark.sync()
-	}, nil)
-	if err != nil {
+	}
+	if err := w.forEachLogDir(writeAndSync, nil); err != nil {
 		return err
 	}
-	w.s.durable.setIDFloors(f)
+
+	w.s.durable.setIDFloors(floors)
 	return nil
 }
 
 // forEachLogDir calls do(d) in parallel for every active edit log directory d, and takes those that
-// fail out of service. The optional second callback runs once beforehand, on the first directory.
+// fail out of service. before, if not nil, runs once beforehand, on the first directory.
 func (w *logWriter) forEachLogDir(do func(*nameDir) error, before func(*nameDir)) error {
-	in := w.activeBuf[:0]
+	active := w.activeBuf[:0]
 	for _, d := range w.s.dirs {
 		if d.log != nil {
-			in = append(in, d)
+			active = append(active, d)
 		}
 	}
-	w.activeBuf = in
-	if len(in) == 0 {
+	w.activeBuf = active
+	if len(active) == 0 {
 		return w.s.allDirsFailedError()
 	}
 
 	if before != nil {
-		before(in[0])
+		before(active[0])
 	}
-	if len(in) == 1 {
-		if err := do(in[0]); err != nil {
-			w.s.dropDir(in[0], err)
+	if len(active) == 1 {
+		if err := do(active[0]); err != nil {
+			w.s.dropDir(active[0], err)
 			return w.s.allDirsFailedError()
 		}
 		return nil
 	}
-	return w.runOnDirsInParallel(in, do)
+	return w.runOnDirsInParallel(active, do)
 }
 
 func (w *logWriter) runOnDirsInParallel(dirs []*nameDir, do func(*nameDir) error) error {
@@ -244,6 +247,7 @@ func (w *logWriter) roll() error {
 	if err := w.checkFreeDescriptors(); err != nil {
 		return err
 	}
+
 	if err := w.switchSegment(); err != nil {
 		w.s.stopWithFatalError(err)
 		return w.s.fatalError()
@@ -267,8 +271,13 @@ func (w *logWriter) switchSegment() error {
 func (w *logWriter) startSegment(d *nameDir) error {
 	w.s.makeSpaceForSmallFiles(d)
 	log, err := editlog.Create(w.s.opt.FS, d.cur, editlog.WriterOptions{
-		First: w.first, Epoch: w.epoch, Cluster: w.s.cluster, PreallocSize: w.s.opt.FillChunk, Replicated: w.s.raft.enabled,
-		Replace:   true, // recovery and truncation leave a segment in place if it has no valid record
+		First:        w.first,
+		Epoch:        w.epoch,
+		Cluster:      w.s.cluster,
+		Replicated:   w.s.raft.enabled,
+		PreallocSize: w.s.opt.FillChunk,
+		// Recovery and truncation leave a segment in place if it has no valid record.
+		Replace:   true,
 		FreeSpace: func() bool { return w.s.releaseBallast(d) },
 	})
 	if err != nil {
@@ -301,6 +310,7 @@ func (w *logWriter) reactivateFailedDir(d *nameDir) error {
 			return err
 		}
 	}
+
 	d.err = w.activateDir(d)
 	return d.err
 }
@@ -312,6 +322,7 @@ func (w *logWriter) activateDir(d *nameDir) error {
 	if d.role.holdsLog() {
 		return w.startSegment(d)
 	}
+
 	mark := w.mark
 	mark.logElsewhere, mark.end = true, 0
 	if err := createLogWatermarkFile(w.s.opt.FS, d.cur, w.s.cluster, &mark); err != nil {

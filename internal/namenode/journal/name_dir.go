@@ -67,8 +67,8 @@ const (
 func (r dirRole) holdsImages() bool { return r != roleLog }
 func (r dirRole) holdsLog() bool    { return r != roleImages }
 
-func newNameDir(dir string, r dirRole) *nameDir {
-	return &nameDir{path: dir, cur: path.Join(dir, currentDir), role: r}
+func newNameDir(dir string, role dirRole) *nameDir {
+	return &nameDir{path: dir, cur: path.Join(dir, currentDir), role: role}
 }
 
 // newNameDirs returns a journal's directories with their roles. The image directories also hold the
@@ -77,16 +77,17 @@ func newNameDir(dir string, r dirRole) *nameDir {
 //	Dirs       /a /b      EditsDirs  (none)      /a both      /b both
 //	Dirs       /a /b      EditsDirs  /b /c       /a images    /b both    /c log
 func newNameDirs(imageDirs, editsDirs []string) (dirs []*nameDir) {
-	for _, p := range imageDirs {
-		r := roleImagesAndLog
-		if len(editsDirs) > 0 && !slices.Contains(editsDirs, p) {
-			r = roleImages
+	for _, dir := range imageDirs {
+		role := roleImagesAndLog
+		if len(editsDirs) > 0 && !slices.Contains(editsDirs, dir) {
+			role = roleImages
 		}
-		dirs = append(dirs, newNameDir(p, r))
+		dirs = append(dirs, newNameDir(dir, role))
 	}
-	for _, p := range editsDirs {
-		if !slices.Contains(imageDirs, p) {
-			dirs = append(dirs, newNameDir(p, roleLog))
+
+	for _, dir := range editsDirs {
+		if !slices.Contains(imageDirs, dir) {
+			dirs = append(dirs, newNameDir(dir, roleLog))
 		}
 	}
 	return dirs
@@ -105,11 +106,13 @@ func (d *nameDir) acquireLock(fs vfs.FS) error {
 		}
 		_ = d.releaseLock() // drop the old lock, whose file was on a replaced disk
 	}
+
 	root, err := fs.OpenRoot(d.path)
 	if err != nil {
 		return fmt.Errorf("journal: lock name directory %s: %w", d.path, err)
 	}
 	d.warn = root.Warning
+
 	lock, err := vfs.LockRoot(root, path.Join(d.path, lockFile))
 	if errors.Is(err, vfs.ErrLocked) {
 		return &DirLockedError{Dir: d.path, Err: err}
@@ -117,6 +120,7 @@ func (d *nameDir) acquireLock(fs vfs.FS) error {
 	if err != nil {
 		return fmt.Errorf("journal: lock name directory %s: %w", d.path, err)
 	}
+
 	d.lock = lock
 	return nil
 }
@@ -149,14 +153,18 @@ type ClusterMismatchError struct {
 }
 
 func (e *ClusterMismatchError) Error() string {
-	return fmt.Sprintf("journal: name directory %s belongs to cluster %s pool %s namespace %d, not to cluster %s pool %s namespace %d",
-		e.Dir, e.Got.ClusterID, e.Got.PoolID, e.Got.NamespaceID, e.Want.ClusterID, e.Want.PoolID, e.Want.NamespaceID)
+	return fmt.Sprintf("journal: name directory %s belongs to cluster %s pool %s namespace %d, "+
+		"not to cluster %s pool %s namespace %d",
+		e.Dir,
+		e.Got.ClusterID, e.Got.PoolID, e.Got.NamespaceID,
+		e.Want.ClusterID, e.Want.PoolID, e.Want.NamespaceID)
 }
 
 // encodeVersionFile returns the contents of a VERSION file: key=value lines, the last of which
 // holds the CRC32C of the preceding ones.
 func encodeVersionFile(c dfs.ClusterInfo) []byte {
-	b := fmt.Appendf(nil, "namespaceID=%d\nclusterID=%s\ncTime=%d\nstorageType=NAME_NODE\nblockpoolID=%s\nlayoutVersion=%d\n",
+	b := fmt.Appendf(nil, "namespaceID=%d\nclusterID=%s\ncTime=%d\n"+
+		"storageType=NAME_NODE\nblockpoolID=%s\nlayoutVersion=%d\n",
 		c.NamespaceID, c.ClusterID, c.CTime, c.PoolID, LayoutVersion)
 	b = fmt.Appendf(b, "editsVersion=%d\n", editsVersion)
 	return fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, protocol.Castagnoli))
@@ -170,53 +178,68 @@ func normalizeLineEndings(b []byte) []byte {
 
 // decodeVersionFile parses a VERSION file. Another layout may have other keys, but if it has a
 // checksum, that must match: a corrupt digit must not pass for a later layout.
-func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
-	b = normalizeLineEndings(b)
+func decodeVersionFile(content []byte) (cluster dfs.ClusterInfo, err error) {
+	content = normalizeLineEndings(content)
 	values := make(map[string]string)
-	for line := range strings.Lines(string(b)) {
+	for line := range strings.Lines(string(content)) {
 		if key, value, ok := strings.Cut(strings.TrimRight(line, "\n"), "="); ok {
 			values[key] = value
 		}
 	}
+
 	layout, err := strconv.Atoi(values["layoutVersion"])
 	if err != nil {
-		return c, dfs.Errorf(dfs.Corrupt, "the file is corrupt: it holds no layoutVersion")
+		return cluster, dfs.Errorf(dfs.Corrupt, "the file is corrupt: it holds no layoutVersion")
 	}
 	if layout < 0 { // Hadoop's layout versions are negative
-		return c, dfs.Errorf(dfs.IncorrectVersion, "%s", describeHadoopOrDataNodeDir(values["storageType"], layout))
+		return cluster, dfs.Errorf(dfs.IncorrectVersion, "%s",
+			describeHadoopOrDataNodeDir(values["storageType"], layout))
 	}
-	body := b
-	i := strings.LastIndex(string(b), "checksum=")
-	if i >= 0 {
-		body = b[:i]
+
+	body := content
+	checksumAt := strings.LastIndex(string(content), "checksum=")
+	if checksumAt >= 0 {
+		body = content[:checksumAt]
 	}
-	if sum := fmt.Sprintf("%08x", crc32.Checksum(body, protocol.Castagnoli)); values["checksum"] != sum && (i >= 0 || layout == LayoutVersion) {
-		return c, dfs.Errorf(dfs.Corrupt, "the file is corrupt: its checksum does not match")
+	sum := fmt.Sprintf("%08x", crc32.Checksum(body, protocol.Castagnoli))
+	needsChecksum := checksumAt >= 0 || layout == LayoutVersion
+	if needsChecksum && values["checksum"] != sum {
+		return cluster, dfs.Errorf(dfs.Corrupt, "the file is corrupt: its checksum does not match")
 	}
 	if layout != LayoutVersion {
-		return c, dfs.Errorf(dfs.IncorrectVersion, "unsupported layout version %d (this program reads %d): run the newer release that wrote it", layout, LayoutVersion)
+		return cluster, dfs.Errorf(dfs.IncorrectVersion, "unsupported layout version %d (this program reads %d): "+
+			"run the newer release that wrote it", layout, LayoutVersion)
 	}
-	ns, err1 := strconv.ParseUint(values["namespaceID"], 10, 32)
-	ctime, err2 := strconv.ParseInt(values["cTime"], 10, 64)
-	c = dfs.ClusterInfo{ClusterID: values["clusterID"], PoolID: values["blockpoolID"], NamespaceID: uint32(ns), CTime: ctime}
-	if err1 != nil || err2 != nil || c.ClusterID == "" || values["storageType"] != "NAME_NODE" {
-		return c, dfs.Errorf(dfs.Corrupt, "VERSION does not belong to a name directory")
+
+	namespaceID, idErr := strconv.ParseUint(values["namespaceID"], 10, 32)
+	ctime, timeErr := strconv.ParseInt(values["cTime"], 10, 64)
+	cluster = dfs.ClusterInfo{
+		ClusterID:   values["clusterID"],
+		PoolID:      values["blockpoolID"],
+		NamespaceID: uint32(namespaceID),
+		CTime:       ctime,
+	}
+	if idErr != nil || timeErr != nil || cluster.ClusterID == "" || values["storageType"] != "NAME_NODE" {
+		return cluster, dfs.Errorf(dfs.Corrupt, "VERSION does not belong to a name directory")
 	}
 	if values["editsVersion"] == "" {
-		return c, feature.TooOldError("the name directory")
+		return cluster, feature.TooOldError("the name directory")
 	}
-	return c, nil
+	return cluster, nil
 }
 
 func describeHadoopOrDataNodeDir(storageType string, layout int) string {
 	if storageType == "DATA_NODE" {
-		return "it belongs to a DataNode and was left unchanged: give the NameNode its own directory (dfs.namenode.name.dir)"
+		return "it belongs to a DataNode and was left unchanged: " +
+			"give the NameNode its own directory (dfs.namenode.name.dir)"
 	}
-	return fmt.Sprintf("it was written by a Hadoop NameNode (layout version %d) and was left unchanged: see docs/guides/migration.md to import it", layout)
+	return fmt.Sprintf("it was written by a Hadoop NameNode (layout version %d) and was left unchanged: "+
+		"see docs/guides/migration.md to import it", layout)
 }
 
-// RejectIncompatibleDirs returns an error if a Hadoop NameNode, a DataNode or an unsupported release
-// wrote one of the directories. It only reads, so it can run before locking, which would modify them.
+// RejectIncompatibleDirs returns an error if a Hadoop NameNode, a DataNode or an unsupported
+// release wrote one of the directories. It only reads, so it can run before locking, which would
+// modify the directories.
 func RejectIncompatibleDirs(fs vfs.FS, dirs, editsDirs []string) error {
 	for _, d := range newNameDirs(dirs, editsDirs) {
 		if _, err := d.readVersionFile(fs); dfs.Is(err, dfs.IncorrectVersion) {
@@ -256,6 +279,7 @@ func (d *nameDir) beginCopy(fs vfs.FS, c dfs.ClusterInfo) error {
 	if err := fs.MkdirAll(d.cur); err != nil {
 		return err
 	}
+
 	entries, err := fs.ReadDir(d.cur)
 	if err != nil {
 		return err
@@ -268,6 +292,7 @@ func (d *nameDir) beginCopy(fs vfs.FS, c dfs.ClusterInfo) error {
 			return err
 		}
 	}
+
 	return d.writeClusterInfo(fs, copyingFile, c)
 }
 
@@ -291,9 +316,11 @@ func (e *MissingDirError) Error() string {
 	if !e.Others && errors.Is(e.Err, iofs.ErrNotExist) {
 		return fmt.Sprintf("NameNode is not formatted: name directory %s does not exist", e.Dir)
 	}
+
 	text := fmt.Sprintf("journal: name directory %s can't be used: %v", e.Dir, e.Err)
 	if e.Others {
-		text += "; it may hold edits that the others are missing: restore it, or remove it from the configuration to continue without it"
+		text += "; it may hold edits that the others are missing: " +
+			"restore it, or remove it from the configuration to continue without it"
 	}
 	return text
 }
@@ -302,9 +329,9 @@ func (e *MissingDirError) Unwrap() error { return e.Err }
 
 // hasOtherNonEmptyDir reports whether a directory other than d exists and is not empty.
 func (s *store) hasOtherNonEmptyDir(d *nameDir) bool {
-	return slices.ContainsFunc(s.dirs, func(o *nameDir) bool {
-		blank, err := o.isBlank(s.opt.FS)
-		return o != d && !blank && !errors.Is(err, iofs.ErrNotExist)
+	return slices.ContainsFunc(s.dirs, func(other *nameDir) bool {
+		blank, err := other.isBlank(s.opt.FS)
+		return other != d && !blank && !errors.Is(err, iofs.ErrNotExist)
 	})
 }
 
@@ -314,11 +341,13 @@ func (d *nameDir) isBlank(fs vfs.FS) (bool, error) {
 	if _, err := fs.Stat(d.path); err != nil {
 		return false, err
 	}
+
 	entries, err := fs.ReadDir(d.cur)
 	isCopying := func(e vfs.Entry) bool { return e.Name == copyingFile }
 	if errors.Is(err, iofs.ErrNotExist) || slices.ContainsFunc(entries, isCopying) {
 		return true, nil
 	}
+
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name, ".") { // hidden files are leftovers of interrupted writes
 			return false, err
@@ -331,17 +360,19 @@ func (d *nameDir) isBlank(fs vfs.FS) (bool, error) {
 // locking them. If none is formatted, the error wraps fs.ErrNotExist.
 func ReadClusterInfo(fs vfs.FS, dirs []string) (dfs.ClusterInfo, error) {
 	var errs []error
-	for _, p := range dirs {
-		c, err := newNameDir(p, roleImagesAndLog).readVersionFile(fs)
+	for _, dir := range dirs {
+		cluster, err := newNameDir(dir, roleImagesAndLog).readVersionFile(fs)
 		if err == nil {
-			return c, nil
+			return cluster, nil
 		}
 		errs = append(errs, err)
 	}
+
 	for _, err := range errs {
 		if !errors.Is(err, iofs.ErrNotExist) {
 			return dfs.ClusterInfo{}, err
 		}
 	}
-	return dfs.ClusterInfo{}, fmt.Errorf("journal: no name directory of %s is formatted: %w", strings.Join(dirs, ", "), iofs.ErrNotExist)
+	return dfs.ClusterInfo{}, fmt.Errorf("journal: no name directory of %s is formatted: %w",
+		strings.Join(dirs, ", "), iofs.ErrNotExist)
 }

@@ -73,11 +73,14 @@ type fatalErrorState struct {
 
 func (s *store) init(opt Options) {
 	opt.FS = vfs.RouteToRoots(opt.FS)
-	s.opt, s.queue = opt, newProposalQueue()
+	s.opt = opt
+	s.queue = newProposalQueue()
+	s.dirs = newNameDirs(opt.Dirs, opt.EditsDirs)
+
 	s.checkpoints.due = make(chan struct{}, 1)
 	s.checkpoints.requests = make(chan *checkpointRequest)
 	s.checkpoints.stopping = make(chan struct{})
-	s.dirs = newNameDirs(opt.Dirs, opt.EditsDirs)
+
 	idle := time.NewTimer(time.Hour)
 	idle.Stop()
 	s.log = logWriter{s: s, idleTimer: idle, hasSyncMarker: true, unused: make(chan struct{}, 1)}
@@ -94,6 +97,7 @@ func (s *store) recoverOrUnlockDirs(ctx context.Context) error {
 		}
 		return err
 	}
+
 	s.opt.StallWatcher.setOpenJournal(s)
 	return nil
 }
@@ -111,27 +115,34 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 		return err
 	}
 
-	r := &recovery{
-		ctx: ctx, fs: s.opt.FS, machine: s.opt.Machine, lock: s.opt.Lock,
-		cluster: s.cluster, raft: raftRecovery{isPeer: s.raft.enabled},
+	recovered := &recovery{
+		ctx:      ctx,
+		fs:       s.opt.FS,
+		machine:  s.opt.Machine,
+		lock:     s.opt.Lock,
+		cluster:  s.cluster,
 		progress: s.opt.Progress,
+		raft:     raftRecovery{isPeer: s.raft.enabled},
 	}
-	p, err := r.run(scans)
+	plan, err := recovered.run(scans)
 	if err != nil {
 		return err
 	}
+
 	if s.opt.CheckRecovered != nil {
 		if err := s.opt.CheckRecovered(); err != nil {
 			return err
 		}
 	}
-	if err := s.adoptRecoveredRaftState(r, p); err != nil {
+	if err := s.adoptRecoveredRaftState(recovered, plan); err != nil {
 		return err
 	}
+
 	for _, scan := range scans {
 		for _, fault := range scan.listFaults() {
 			if mayBeIntact(fault) {
-				s.opt.Logger.Warn("recovery: a file cannot be read, but is not needed; check its disk", "err", fault)
+				s.opt.Logger.Warn("recovery: a file cannot be read, but is not needed; check its disk",
+					"err", fault)
 			}
 		}
 	}
@@ -142,26 +153,33 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 			s.makeSpaceForSmallFiles(d)
 		}
 	}
-	if err := s.reconcileDirs(p); err != nil {
+	if err := s.reconcileDirs(plan); err != nil {
 		return err
 	}
 
-	k := &s.log
-	k.next, k.first = r.last+1, r.last+1
-	k.mark, k.epoch, k.hardState = p.mark, p.mark.lastEpoch(), p.hardState
-	k.mark.durable, k.mark.applied = r.last, r.raft.committedTxID(r)
-	s.durable.txid.Store(uint64(r.last))
-	s.durable.setIDFloors(k.mark.floors)
-	s.checkpoints.lastImageTxID.Store(uint64(r.image.TxID))
-	s.stats.recordRecovery(r, k.first)
+	log := &s.log
+	log.next = recovered.last + 1
+	log.first = recovered.last + 1
+	log.mark = plan.mark
+	log.epoch = plan.mark.lastEpoch()
+	log.hardState = plan.hardState
+	log.mark.durable = recovered.last
+	log.mark.applied = recovered.raft.committedTxID(recovered)
+
+	s.durable.txid.Store(uint64(recovered.last))
+	s.durable.setIDFloors(log.mark.floors)
+	s.checkpoints.lastImageTxID.Store(uint64(recovered.image.TxID))
+	s.stats.recordRecovery(recovered, log.first)
 
 	s.activateAllDirs()
 	if err := s.checkActiveDirs(); err != nil {
 		return err
 	}
 
-	s.triggerCheckpointIfDue(r.last)
-	s.opt.Logger.Info("journal opened", "txid", r.last, "image", r.image.TxID, "replayed", r.replayedTxns, "epoch", protocol.FormatEpoch(k.epoch))
+	s.triggerCheckpointIfDue(recovered.last)
+	s.opt.Logger.Info("journal opened",
+		"txid", recovered.last, "image", recovered.image.TxID, "replayed", recovered.replayedTxns,
+		"epoch", protocol.FormatEpoch(log.epoch))
 	return nil
 }
 
@@ -177,7 +195,8 @@ func (s *store) checkActiveDirs() error {
 			logs++
 		}
 		if d.err != nil {
-			s.opt.Logger.Error("name directory failed and was taken out of service", "dir", d.path, "err", d.err)
+			s.opt.Logger.Error("name directory failed and was taken out of service",
+				"dir", d.path, "err", d.err)
 		}
 		s.stats.recordDirStatus(d.path, d.err == nil, d.err)
 	}
@@ -195,29 +214,31 @@ func (s *store) checkActiveDirs() error {
 // adoptRecoveredRaftState stores the Raft state that recovery found. It refuses to open a peer of a
 // multi-peer Raft group as standalone, because edits made alone would be discarded when the peer
 // rejoined.
-func (s *store) adoptRecoveredRaftState(r *recovery, p *recoveryPlan) error {
-	g := &r.raft
-	if len(g.tail) == 0 {
-		g.pos.TxID = r.last
+func (s *store) adoptRecoveredRaftState(r *recovery, plan *recoveryPlan) error {
+	raft := &r.raft
+	if len(raft.tail) == 0 {
+		raft.pos.TxID = r.last
 	}
-	if !s.raft.enabled && g.pos.Voters > 1 && !s.opt.LeaveGroup {
-		return dfs.Errorf(
-			dfs.IllegalState,
-			"journal: the name directories %s belong to an HA cluster of %d NameNodes; start this NameNode with its HA configuration, or first remove the others from the Raft group; if a majority of them is permanently lost, it can leave the group without them",
-			p.hist.dirPaths(),
-			g.pos.Voters,
-		)
+
+	if !s.raft.enabled && raft.pos.Voters > 1 && !s.opt.LeaveGroup {
+		return dfs.Errorf(dfs.IllegalState,
+			"journal: the name directories %s belong to an HA cluster of %d NameNodes; "+
+				"start this NameNode with its HA configuration, "+
+				"or first remove the others from the Raft group; "+
+				"if a majority of them is permanently lost, it can leave the group without them",
+			plan.hist.dirPaths(), raft.pos.Voters)
 	}
-	s.raft.recovered = *g
+
+	s.raft.recovered = *raft
 	return nil
 }
 
 // activateAllDirs puts the working name directories in service. It starts with those that hold the
 // edit log, because the image-only ones record that the new log already exists.
 func (s *store) activateAllDirs() {
-	for _, log := range []bool{true, false} {
+	for _, holdsLog := range []bool{true, false} {
 		for _, d := range s.dirs {
-			if d.err == nil && d.role.holdsLog() == log {
+			if d.err == nil && d.role.holdsLog() == holdsLog {
 				d.err = s.log.reactivateFailedDir(d)
 			}
 		}
@@ -257,37 +278,38 @@ func (s *store) lockAndScanDirs() ([]*dirScan, error) {
 	var scans []*dirScan
 	formatted := 0
 	for _, d := range s.dirs {
-		var found *dirScan
+		var scan *dirScan
 		err := d.acquireLock(s.opt.FS)
 		if d.warn != "" {
 			s.opt.Logger.Warn("name directory: "+d.warn, "dir", d.path)
 		}
 		if err == nil {
-			found, err = scanDir(s.opt.FS, d)
+			scan, err = scanDir(s.opt.FS, d)
 		}
 
 		var locked *DirLockedError
 		var foreign *editlog.ClusterError
 		switch {
 		case err == nil:
-			scans = append(scans, found)
-		case errors.As(err, &locked), errors.As(err, &foreign), isUnsupportedFormatError(err), dfs.Is(err, dfs.IllegalState):
+			scans = append(scans, scan)
+		case errors.As(err, &locked), errors.As(err, &foreign),
+			isUnsupportedFormatError(err), dfs.Is(err, dfs.IllegalState):
 			return nil, err
 		default:
 			return nil, &MissingDirError{Dir: d.path, Err: err, Others: s.hasOtherNonEmptyDir(d)}
 		}
 
-		if found.blank {
+		if scan.blank {
 			continue
 		}
 		formatted++
-		if s.opt.Cluster.ClusterID != "" && found.cluster != s.opt.Cluster {
-			return nil, &ClusterMismatchError{Dir: d.path, Got: found.cluster, Want: s.opt.Cluster}
+		if s.opt.Cluster.ClusterID != "" && scan.cluster != s.opt.Cluster {
+			return nil, &ClusterMismatchError{Dir: d.path, Got: scan.cluster, Want: s.opt.Cluster}
 		}
-		if formatted > 1 && found.cluster != s.cluster {
-			return nil, &ClusterMismatchError{Dir: d.path, Got: found.cluster, Want: s.cluster}
+		if formatted > 1 && scan.cluster != s.cluster {
+			return nil, &ClusterMismatchError{Dir: d.path, Got: scan.cluster, Want: s.cluster}
 		}
-		s.cluster = found.cluster
+		s.cluster = scan.cluster
 	}
 
 	if formatted == 0 {
@@ -305,13 +327,15 @@ func (s *store) Roll(ctx context.Context) (dfs.TxID, error) {
 	var first dfs.TxID
 	var err error
 	done := make(chan struct{})
-	if !s.queue.runOnCommitter(func() {
+	roll := func() {
 		defer close(done)
 		err = s.log.roll()
 		first = s.log.first
-	}) {
+	}
+	if !s.queue.runOnCommitter(roll) {
 		return 0, errClosed
 	}
+
 	select {
 	case <-done:
 		return first, err
@@ -333,14 +357,16 @@ func (s *store) Floors() Floors { return s.durable.idFloors() }
 func (s *store) SetFloors(ctx context.Context, f Floors) error {
 	var err error
 	done := make(chan struct{})
-	if !s.queue.runOnCommitter(func() {
+	raise := func() {
 		defer close(done)
 		if err = s.log.raiseIDFloors(f); err != nil {
 			s.stopWithFatalError(err)
 		}
-	}) {
+	}
+	if !s.queue.runOnCommitter(raise) {
 		return errClosed
 	}
+
 	select {
 	case <-done:
 		return err
@@ -351,24 +377,25 @@ func (s *store) SetFloors(ctx context.Context, f Floors) error {
 
 // Stats returns a snapshot of the journal's counters.
 func (s *store) Stats() Stats {
-	st := s.stats.copyStats()
-	st.Waiting = s.queue.size()
-	return st
+	stats := s.stats.copyStats()
+	stats.Waiting = s.queue.size()
+	return stats
 }
 
 // stopWithFatalError stops the journal permanently and calls OnFatal; only the first error is kept.
 // Logging cannot continue, because it is unknown how much of the last batch is on disk.
 func (s *store) stopWithFatalError(err error) {
 	s.fatal.mu.Lock()
-	first := s.fatal.err == nil
-	if first {
+	isFirst := s.fatal.err == nil
+	if isFirst {
 		s.fatal.err = fmt.Errorf("journal: stopped permanently, outcome of pending edits unknown: %w", err)
 	}
 	err = s.fatal.err
 	s.fatal.mu.Unlock()
-	if !first {
+	if !isFirst {
 		return
 	}
+
 	s.queue.close(err)
 	s.opt.Logger.Error("journal stopped", "err", err)
 	if s.opt.OnFatal != nil {
@@ -396,6 +423,7 @@ func (s *store) closeDirs(earlierErr error) error {
 		if d.log != nil {
 			errs = append(errs, d.log.Close(), d.mark.close())
 		}
+
 		errs = append(errs, d.releaseLock())
 	}
 	return errors.Join(errs...)

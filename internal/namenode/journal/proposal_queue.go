@@ -20,7 +20,7 @@ const (
 //
 // Proposals are pooled, which is safe because each has one owner at a time:
 //
-//	proposer  --push-->  queue  --take-->  committer, applier  --wake-->  proposer  --recycle-->  pool
+//	proposer --push--> queue --take--> committer, applier --wake--> proposer --recycle--> pool
 //
 // A proposer that stops waiting does not recycle its proposal, which is left to the garbage
 // collector.
@@ -97,7 +97,11 @@ func (q *proposalQueue) propose(ctx context.Context, rec []byte) (result any, tx
 		case <-p.wake:
 		case <-ctx.Done():
 			// Do not recycle the proposal: the committer still owns it.
-			return nil, 0, &dfs.Error{Kind: dfs.Canceled, Msg: "journal: stopped waiting, outcome unknown: " + ctx.Err().Error(), Err: ctx.Err()}
+			return nil, 0, &dfs.Error{
+				Kind: dfs.Canceled,
+				Msg:  "journal: stopped waiting, outcome unknown: " + ctx.Err().Error(),
+				Err:  ctx.Err(),
+			}
 		}
 	}
 
@@ -118,7 +122,8 @@ func (q *proposalQueue) proposeAsync(rec []byte) error {
 
 func checkRecordSize(rec []byte) error {
 	if len(rec) > dfs.MaxRecord {
-		return dfs.Errorf(dfs.IllegalArgument, "journal: record of %d bytes is over the limit of %d", len(rec), dfs.MaxRecord)
+		return dfs.Errorf(dfs.IllegalArgument, "journal: record of %d bytes is over the limit of %d",
+			len(rec), dfs.MaxRecord)
 	}
 	return nil
 }
@@ -141,6 +146,7 @@ func (q *proposalQueue) push(ctx context.Context, p *proposal) error {
 	q.bytes += len(p.rec)
 	shouldWake := len(q.waiting) == 1 || len(q.waiting) == q.wakeThreshold
 	q.mu.Unlock()
+
 	if shouldWake {
 		q.wakeCommitter()
 	}
@@ -153,11 +159,14 @@ func (q *proposalQueue) isFullLocked(p *proposal) bool {
 }
 
 func (q *proposalQueue) waitForSpaceLocked(ctx context.Context, p *proposal) error {
-	defer context.AfterFunc(ctx, func() {
+	// A condition variable cannot wait for ctx, so wake the waiters when ctx ends.
+	stop := context.AfterFunc(ctx, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.notFull.Broadcast()
-	})()
+	})
+	defer stop()
+
 	for q.isFullLocked(p) {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -178,6 +187,7 @@ func (q *proposalQueue) runOnCommitter(fn func()) bool {
 	}
 	q.controls = append(q.controls, fn)
 	q.mu.Unlock()
+
 	q.wakeCommitter()
 	return true
 }
@@ -191,26 +201,28 @@ func (q *proposalQueue) wakeCommitter() {
 
 // takeBatch moves up to limit proposals into buf. If no proposal remains, it also returns the
 // functions queued by runOnCommitter. A checkpoint request thus runs after all earlier proposals.
-func (q *proposalQueue) takeBatch(buf []*proposal, limit int) (props []*proposal, controls []func(), closed error) {
+func (q *proposalQueue) takeBatch(
+	buf []*proposal, limit int,
+) (props []*proposal, controls []func(), closed error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	n, bytes := 0, 0
-	for n < min(limit, len(q.waiting)) {
-		size := len(q.waiting[n].rec)
-		if n > 0 && bytes+size > maxBatchBytes {
+	count, bytes := 0, 0
+	for count < min(limit, len(q.waiting)) {
+		size := len(q.waiting[count].rec)
+		if count > 0 && bytes+size > maxBatchBytes {
 			break
 		}
 		bytes += size
-		n++
+		count++
 	}
 
-	props = append(buf[:0], q.waiting[:n]...)
-	rest := copy(q.waiting, q.waiting[n:])
+	props = append(buf[:0], q.waiting[:count]...)
+	rest := copy(q.waiting, q.waiting[count:])
 	clear(q.waiting[rest:])
 	q.waiting = q.waiting[:rest]
 	q.bytes -= bytes
-	if n > 0 {
+	if count > 0 {
 		q.notFull.Broadcast()
 	}
 
@@ -235,9 +247,12 @@ func (q *proposalQueue) size() int {
 // waitForProposals blocks until n proposals are queued, runOnCommitter is called or timeout passes.
 // It returns immediately if the queue is empty. The results are the queue's length before and
 // after.
-func (q *proposalQueue) waitForProposals(n int, timeout time.Duration, timer *time.Timer) (lenBefore, lenAfter int) {
+func (q *proposalQueue) waitForProposals(
+	n int, timeout time.Duration, timer *time.Timer,
+) (lenBefore, lenAfter int) {
 	timer.Reset(timeout)
 	defer timer.Stop()
+
 	lenBefore = -1
 	for {
 		q.mu.Lock()
@@ -251,6 +266,7 @@ func (q *proposalQueue) waitForProposals(n int, timeout time.Duration, timer *ti
 			q.wakeThreshold = 0
 		}
 		q.mu.Unlock()
+
 		if done {
 			return lenBefore, lenAfter
 		}

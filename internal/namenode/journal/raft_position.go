@@ -41,15 +41,17 @@ func (p *RaftPosition) Decode(b []byte) error {
 	if len(b) == 0 || b[0] != positionVersion {
 		return dfs.Errorf(dfs.Corrupt, "journal: section %s has an unknown version", GroupSection)
 	}
+
 	b = b[1:]
 	var voters uint64
-	for _, v := range []*uint64{&p.Index, &p.Term, &p.MembersAt, &voters} {
-		n, w := binary.Uvarint(b)
-		if w <= 0 {
+	for _, field := range []*uint64{&p.Index, &p.Term, &p.MembersAt, &voters} {
+		value, width := binary.Uvarint(b)
+		if width <= 0 {
 			return dfs.Errorf(dfs.Corrupt, "journal: section %s is truncated", GroupSection)
 		}
-		*v, b = n, b[w:]
+		*field, b = value, b[width:]
 	}
+
 	p.Voters = uint16(voters)
 	p.Members = append([]byte(nil), b...)
 	return nil
@@ -77,5 +79,6 @@ func (p *RaftPosition) advanceToEntry(e *Entry, last dfs.TxID) {
 
 // ImageSection returns the image section that stores p.
 func (p *RaftPosition) ImageSection() dfs.Section {
-	return dfs.Section{Name: GroupSection, Write: func(emit func([]byte) error) error { return emit(p.encode()) }}
+	write := func(emit func([]byte) error) error { return emit(p.encode()) }
+	return dfs.Section{Name: GroupSection, Write: write}
 }

@@ -47,6 +47,7 @@ func (r *ReplicatedLog) Stats() Stats {
 func (r *ReplicatedLog) NextBatch() *ProposedBatch {
 	r.pacer.lastCommitTime = time.Since(r.pacer.batchStart)
 	r.pacer.expectedCallers += r.proposals.size()
+
 	for {
 		r.pacer.waitForMoreProposals(r.proposals, 2*r.pacer.lastCommitTime)
 		props, _, closed := r.proposals.takeBatch(nil, r.opt.MaxBatch)
@@ -54,6 +55,7 @@ func (r *ReplicatedLog) NextBatch() *ProposedBatch {
 			r.pacer.batchStart, r.pacer.expectedCallers = time.Now(), len(props)
 			return r.encodeBatch(props)
 		}
+
 		if closed != nil {
 			return nil
 		}
@@ -74,30 +76,34 @@ func (r *ReplicatedLog) encodeBatch(props []*proposal) *ProposedBatch {
 	for _, p := range props {
 		size += len(p.rec) + 4
 	}
-	var b editlog.Batch
-	b.Reset(1) // TxIDs are assigned when the batch is logged
-	if m := r.digests.next.Swap(nil); m != nil {
-		b.SetDigestMark(*m)
+
+	var batch editlog.Batch
+	batch.Reset(1) // TxIDs are assigned when the batch is logged
+	if mark := r.digests.next.Swap(nil); mark != nil {
+		batch.SetDigestMark(*mark)
 	}
 	for _, p := range props {
-		if err := b.Add(p.rec); err != nil {
+		if err := batch.Add(p.rec); err != nil {
 			panic(fmt.Sprintf("journal: batch unexpectedly exceeds the size limit: %v", err))
 		}
 	}
-	return &ProposedBatch{Data: b.AppendContents(make([]byte, 0, size)), props: props}
+
+	return &ProposedBatch{Data: batch.AppendContents(make([]byte, 0, size)), props: props}
 }
 
 // Complete delivers the result of ReplicatedLog.Apply for this batch to the waiting proposers.
 func (p *ProposedBatch) Complete(outcome any) {
-	a, ok := outcome.(*appliedEntry)
-	if !ok || len(a.results) != len(p.props) {
-		p.Fail(dfs.Errorf(dfs.Canceled, "journal: the NameNode stopped while applying the edit, outcome unknown"))
+	applied, ok := outcome.(*appliedEntry)
+	if !ok || len(applied.results) != len(p.props) {
+		p.Fail(dfs.Errorf(dfs.Canceled,
+			"journal: the NameNode stopped while applying the edit, outcome unknown"))
 		return
 	}
+
 	for i, prop := range p.props {
-		prop.txid = a.first + dfs.TxID(i)
-		prop.result = a.results[i].value
-		prop.err = a.results[i].err
+		prop.txid = applied.first + dfs.TxID(i)
+		prop.result = applied.results[i].value
+		prop.err = applied.results[i].err
 		prop.wakeProposer()
 	}
 }
@@ -138,15 +144,18 @@ func (n *applyNotifier) nextApplySignal() <-chan struct{} {
 func (r *ReplicatedLog) WaitApplied(ctx context.Context, txid dfs.TxID) error {
 	for r.AppliedPosition().TxID < txid {
 		changed := r.applyNotifier.nextApplySignal()
+		// Check again, because an apply before nextApplySignal has signaled nothing.
 		if r.AppliedPosition().TxID >= txid {
 			return nil
 		}
+
 		select {
 		case <-changed:
 		case <-r.checkpoints.stopping:
 			return errClosed
 		case <-ctx.Done():
-			return fmt.Errorf("journal: transaction %d is not applied yet, %d is: %w", txid, r.AppliedPosition().TxID, ctx.Err())
+			return fmt.Errorf("journal: transaction %d is not applied yet, %d is: %w",
+				txid, r.AppliedPosition().TxID, ctx.Err())
 		}
 	}
 	return nil

@@ -40,37 +40,38 @@ func (rr *raftRecovery) loadPositionFromImage(img *fsimage.Reader) (err error) {
 // replayRaftEntry records a Raft entry read during startup replay. skip is true if the caller must
 // not apply it: the entry is already applied, may be uncommitted, or holds no edits.
 func (r *recovery) replayRaftEntry(recs *editlog.Records) (skip bool, err error) {
-	g, last := &r.raft, recs.Last()
-	g.hasRaftEntries = true
-	e := Entry{Entry: *recs.Entry}
+	raft := &r.raft
+	last := recs.Last()
+	raft.hasRaftEntries = true
+	entry := Entry{Entry: *recs.Entry}
 
-	knowsPrevious := g.last.Index != 0
+	knowsPrevious := raft.last.Index != 0
 	switch {
 	case last < r.last:
 		// Skip an entry that the fsimage covers, or that was read from another directory.
 		return true, nil
 	case last == r.last:
 		// The state already ends with this transaction, so it must end with this entry too.
-		if knowsPrevious && (e.Index != g.last.Index || e.Term != g.last.Term) {
+		if knowsPrevious && (entry.Index != raft.last.Index || entry.Term != raft.last.Term) {
 			return true, errLogDiverged
 		}
 		return true, nil
-	case recs.First <= r.last, knowsPrevious && e.Index != g.last.Index+1:
+	case recs.First <= r.last, knowsPrevious && entry.Index != raft.last.Index+1:
 		return true, errLogDiverged
 	}
 
-	g.last = e
-	hold := g.isPeer && last > g.applied // the leader may still truncate this entry
-	if !hold && e.Kind == KindRecords {
-		g.pos.advanceToEntry(&e, last)
+	raft.last = entry
+	mayBeUncommitted := raft.isPeer && last > raft.applied // the leader may still truncate this entry
+	if !mayBeUncommitted && entry.Kind == KindRecords {
+		raft.pos.advanceToEntry(&entry, last)
 		return false, nil
 	}
 
-	e.Data = raftEntryPayload(recs)
-	if hold {
-		g.tail = append(g.tail, cachedEntry{Entry: e, first: recs.First, last: last})
+	entry.Data = raftEntryPayload(recs)
+	if mayBeUncommitted {
+		raft.tail = append(raft.tail, cachedEntry{Entry: entry, first: recs.First, last: last})
 	} else {
-		g.pos.advanceToEntry(&e, last)
+		raft.pos.advanceToEntry(&entry, last)
 	}
 	r.last = last
 	return true, nil
@@ -80,7 +81,8 @@ func (r *recovery) replayRaftEntry(recs *editlog.Records) (skip bool, err error)
 // follows Raft entries that may not have been committed.
 func (rr *raftRecovery) rejectBatchAfterUncommittedEntries(recs *editlog.Records) error {
 	if len(rr.tail) > 0 && recs.Count > 0 {
-		return dfs.Errorf(dfs.Corrupt, "a batch written outside Raft follows Raft log entry %d, which may not have been committed", rr.last.Index)
+		return dfs.Errorf(dfs.Corrupt, "a batch written outside Raft follows Raft log entry %d, "+
+			"which may not have been committed", rr.last.Index)
 	}
 	if recs.Count > 0 { // this batch was logged after the NameNode left its Raft group
 		rr.pos, rr.last = RaftPosition{}, Entry{}

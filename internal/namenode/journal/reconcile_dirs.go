@@ -16,9 +16,9 @@ import (
 
 // reconcileDirs runs the steps of a plan. It skips the remaining steps of a directory that fails,
 // and sets its err. It stops with an error when no directory is left for the log.
-func (s *store) reconcileDirs(p *recoveryPlan) error {
+func (s *store) reconcileDirs(plan *recoveryPlan) error {
 	isWorkingLogDir := func(d *nameDir) bool { return d.err == nil && d.role.holdsLog() }
-	for _, step := range p.steps {
+	for _, step := range plan.steps {
 		if !slices.ContainsFunc(s.dirs, isWorkingLogDir) {
 			return s.allDirsFailedError()
 		}
@@ -27,7 +27,7 @@ func (s *store) reconcileDirs(p *recoveryPlan) error {
 		if d.err != nil {
 			continue
 		}
-		d.err = p.runStep(s.opt.FS, s.cluster, step)
+		d.err = plan.runStep(s.opt.FS, s.cluster, step)
 		if d.err == nil && step.warning != "" {
 			s.opt.Logger.Warn("recovery: "+step.warning, "dir", d.path)
 		}
@@ -37,7 +37,7 @@ func (s *store) reconcileDirs(p *recoveryPlan) error {
 
 // runStep performs one step of a plan durably. It decides nothing.
 func (p *recoveryPlan) runStep(fs vfs.FS, cluster dfs.ClusterInfo, step recoveryStep) error {
-	d, c := step.dir, step.segment
+	d, segment := step.dir, step.segment
 	switch step.action {
 	case stepBeginCopy:
 		return d.beginCopy(fs, cluster)
@@ -55,20 +55,20 @@ func (p *recoveryPlan) runStep(fs vfs.FS, cluster dfs.ClusterInfo, step recovery
 	case stepCopy:
 		return copyFile(fs, step.from.cur, d.cur, step.name)
 	case stepSync:
-		return c.rewriteUnsyncedTail(fs)
+		return segment.rewriteUnsyncedTail(fs)
 	case stepFinishCopy:
 		return d.finishCopy(fs)
 	case stepFinalize:
-		if !c.truncated {
-			return editlog.FinalizeAt(fs, d.cur, c.Segment, c.end, c.last)
+		if !segment.truncated {
+			return editlog.FinalizeAt(fs, d.cur, segment.Segment, segment.end, segment.last)
 		}
 		// Copy first, so that a crash in between leaves the valid records in the directory.
-		if err := editlog.CopySegmentPrefix(fs, d.cur, c.Segment, c.last); err != nil {
+		if err := editlog.CopySegmentPrefix(fs, d.cur, segment.Segment, segment.last); err != nil {
 			return err
 		}
-		return quarantineFile(fs, d.cur, c.Name, staleSuffix)
+		return quarantineFile(fs, d.cur, segment.Name, staleSuffix)
 	case stepSalvage:
-		return copyFilePrefix(fs, c.String(), path.Join(d.cur, step.name), c.end)
+		return copyFilePrefix(fs, segment.String(), path.Join(d.cur, step.name), segment.end)
 	case stepWriteVersion:
 		return d.replaceVersionFile(fs, cluster)
 	case stepWriteFirstImage:
@@ -79,7 +79,9 @@ func (p *recoveryPlan) runStep(fs vfs.FS, cluster dfs.ClusterInfo, step recovery
 
 // recordEpoch writes a watermark to a directory that is not in service. The hard state, if not nil,
 // comes first, because startup trusts only the hard state of directories in the newest epoch.
-func (d *nameDir) recordEpoch(fs vfs.FS, cluster dfs.ClusterInfo, mark watermark, hardState *hardStateRecord) error {
+func (d *nameDir) recordEpoch(
+	fs vfs.FS, cluster dfs.ClusterInfo, mark watermark, hardState *hardStateRecord,
+) error {
 	if hardState != nil {
 		if err := hardState.write(fs, d.cur); err != nil {
 			return err
@@ -91,7 +93,8 @@ func (d *nameDir) recordEpoch(fs vfs.FS, cluster dfs.ClusterInfo, mark watermark
 
 // replaceVersionFile quarantines the VERSION file, if there is one, and writes a new one.
 func (d *nameDir) replaceVersionFile(fs vfs.FS, cluster dfs.ClusterInfo) error {
-	if err := quarantineFile(fs, d.cur, versionFile, corruptSuffix); err != nil && !errors.Is(err, iofs.ErrNotExist) {
+	err := quarantineFile(fs, d.cur, versionFile, corruptSuffix)
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
 		return err
 	}
 	return d.writeVersionFile(fs, cluster)
@@ -115,7 +118,10 @@ func (p *recoveryPlan) writeFirstImage(fs vfs.FS, d *nameDir, cluster dfs.Cluste
 // if possible, because a crash must not leave the directory without one; see recordsEndOfLog.
 func quarantineWatermark(fs vfs.FS, dir, suffix string) error {
 	to, err := chooseQuarantineName(fs, dir, watermarkFile, suffix)
-	if err == nil && copyFilePrefix(fs, path.Join(dir, watermarkFile), path.Join(dir, to), watermarkSize) == nil {
+	if err == nil {
+		err = copyFilePrefix(fs, path.Join(dir, watermarkFile), path.Join(dir, to), watermarkSize)
+	}
+	if err == nil {
 		return nil
 	}
 	return quarantineFile(fs, dir, watermarkFile, suffix)
@@ -128,6 +134,7 @@ func (c *segmentCopy) rewriteUnsyncedTail(fs vfs.FS) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = io.Copy(io.NewOffsetWriter(f, c.synced), io.NewSectionReader(f, c.synced, c.end-c.synced))
 	if err == nil {
 		err = f.Sync()

@@ -35,8 +35,8 @@ type Repairer struct {
 
 // RunRecoveryTool prints a diagnosis of the name directories. If they need repair, it applies the
 // repair whose ID is choice, or prompts for one. An unknown ID yields a dfs.IllegalArgument error.
-func RunRecoveryTool(d Repairer, choice string, in io.Reader, out io.Writer) error {
-	report, err := Inspect(d.FS, d.Names, d.Edits...)
+func RunRecoveryTool(repairer Repairer, choice string, in io.Reader, out io.Writer) error {
+	report, err := Inspect(repairer.FS, repairer.Names, repairer.Edits...)
 	if err != nil {
 		return err
 	}
@@ -48,8 +48,8 @@ func RunRecoveryTool(d Repairer, choice string, in io.Reader, out io.Writer) err
 	}
 
 	fmt.Fprintf(out, "The NameNode refuses to start: %s\n", report.Problem)
-	if d.Advice != "" && NeedsRepair(report.err) {
-		fmt.Fprintf(out, "\n%s\n", d.Advice)
+	if repairer.Advice != "" && NeedsRepair(report.err) {
+		fmt.Fprintf(out, "\n%s\n", repairer.Advice)
 	}
 	if len(report.Choices) == 0 {
 		return errors.New(explainLackOfRepair(report))
@@ -64,10 +64,11 @@ func RunRecoveryTool(d Repairer, choice string, in io.Reader, out io.Writer) err
 		}
 	}
 
-	if err := d.Recover(choice); err != nil {
+	if err := repairer.Recover(choice); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s: done. The quarantined files are still in the directories. Start the NameNode.\n", choice)
+	fmt.Fprintf(out, "%s: done. The quarantined files are still in the directories. "+
+		"Start the NameNode.\n", choice)
 	return nil
 }
 
@@ -168,6 +169,6 @@ func newUnformattedError(format string, args ...any) error {
 // IsUnformattedError reports whether a startup failed because the directories hold no namespace.
 func IsUnformattedError(err error) bool {
 	var missing *MissingDirError
-	return errors.As(err, &missing) && !missing.Others && errors.Is(err, iofs.ErrNotExist) ||
-		errors.Is(err, errUnformatted)
+	noDirExists := errors.As(err, &missing) && !missing.Others && errors.Is(err, iofs.ErrNotExist)
+	return noDirExists || errors.Is(err, errUnformatted)
 }
