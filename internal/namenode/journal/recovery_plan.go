@@ -69,66 +69,71 @@ const (
 // not start from them. It is a pure function, and does not modify scans. random becomes the low
 // half of the new epoch.
 func planRecovery(scans []*dirScan, random uint32) (*recoveryPlan, error) {
-	p, err := planWithoutFaultyFiles(scans, random)
+	plan, err := planWithoutFaultyFiles(scans, random)
 
 	// A file that may be intact comes first, because its absence may be what err complains about.
-	if err := cmp.Or(checkVersionFiles(scans), checkUnreadableFiles(scans, p), err); err != nil {
+	if err := cmp.Or(checkVersionFiles(scans), checkUnreadableFiles(scans, plan), err); err != nil {
 		return nil, err
 	}
-	return p, nil
+	return plan, nil
 }
 
 // planWithoutFaultyFiles is like planRecovery, but takes every faulty file for a corrupt one.
 func planWithoutFaultyFiles(scans []*dirScan, random uint32) (*recoveryPlan, error) {
-	h := newLogHistory(scans, 0)
-	if err := h.checkDivergence(); err != nil {
+	hist := newLogHistory(scans, 0)
+	if err := hist.checkDivergence(); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(h.checkLogDirsConfigured(), h.checkEndOfLogKnown()); err != nil {
+	if err := errors.Join(hist.checkLogDirsConfigured(), hist.checkEndOfLogKnown()); err != nil {
 		return nil, err
 	}
 
-	image, skipped := h.chooseImage()
+	image, skipped := hist.chooseImage()
 	if image == nil {
 		return nil, skipped
 	}
 	if image.supersedesLog {
-		h.invalidateTxnsAfter(image.TxID)
+		hist.invalidateTxnsAfter(image.TxID)
 	}
 
-	log, last := h.findLogAfter(image.TxID, (*segmentCopy).isUsable)
-	if last < h.lastDurable {
-		return nil, errors.Join(skipped, h.explainGap(image.TxID, last+1))
+	log, last := hist.findLogAfter(image.TxID, (*segmentCopy).isUsable)
+	if last < hist.lastDurable {
+		return nil, errors.Join(skipped, hist.explainGap(image.TxID, last+1))
 	}
 
-	p := newRecoveryPlan(h, image, log, last, random)
-	p.hardState = h.newestHardState()
-	p.mark.applied = h.lastAppliedTxID()
+	plan := newRecoveryPlan(hist, image, log, last, random)
+	plan.hardState = hist.newestHardState()
+	plan.mark.applied = hist.lastAppliedTxID()
 
-	isLagging := func(s *dirScan) bool { return s.mark == nil || s.mark.lastEpoch() != h.epoch }
-	recordsEpoch := image.supersedesLog || slices.ContainsFunc(h.scans, isLagging)
+	isLagging := func(s *dirScan) bool { return s.mark == nil || s.mark.lastEpoch() != hist.epoch }
+	recordsEpoch := image.supersedesLog || slices.ContainsFunc(hist.scans, isLagging)
+
 	var sealSteps []recoveryStep
-	for _, s := range p.sortDirs() {
-		p.planCleanup(s, recordsEpoch)
-		sealSteps = append(sealSteps, p.planFiles(s)...)
+	for _, s := range plan.sortDirs() {
+		plan.planCleanup(s, recordsEpoch)
+		sealSteps = append(sealSteps, plan.planFiles(s)...)
 	}
-	p.steps = append(p.steps, sealSteps...)
-	return p, nil
+	plan.steps = append(plan.steps, sealSteps...)
+	return plan, nil
 }
 
 // newRecoveryPlan returns a plan without steps for a new epoch that begins after transaction last.
 // Its watermark promises only acknowledged transactions, since not every directory has the others.
-func newRecoveryPlan(h *logHistory, image *imageCopy, log []*segmentCopy, last dfs.TxID, random uint32) *recoveryPlan {
-	epoch := computeNextEpoch(max(h.newestEpoch(), computeEpochFloor(last)), random)
-	p := &recoveryPlan{hist: h, image: image, log: log, last: last}
-	p.mark = watermark{segment: last + 1, starts: append(slices.Clip(h.starts), epochStart{epoch, last + 1, image.supersedesLog})}
-	for _, s := range h.all {
-		p.mark.durable = max(p.mark.durable, min(last, s.lastAcknowledgedTxID()))
+func newRecoveryPlan(
+	hist *logHistory, image *imageCopy, log []*segmentCopy, last dfs.TxID, random uint32,
+) *recoveryPlan {
+	epoch := computeNextEpoch(max(hist.newestEpoch(), computeEpochFloor(last)), random)
+	plan := &recoveryPlan{hist: hist, image: image, log: log, last: last}
+	start := epochStart{epoch: epoch, first: last + 1, truncation: image.supersedesLog}
+	plan.mark = watermark{segment: last + 1, starts: append(slices.Clip(hist.starts), start)}
+
+	for _, s := range hist.all {
+		plan.mark.durable = max(plan.mark.durable, min(last, s.lastAcknowledgedTxID()))
 		if s.mark != nil {
-			p.mark.floors = p.mark.floors.fieldwiseMax(s.mark.floors)
+			plan.mark.floors = plan.mark.floors.fieldwiseMax(s.mark.floors)
 		}
 	}
-	return p
+	return plan
 }
 
 // chooseImage returns the newest usable image, or nil, and the errors of the copies that it
@@ -140,7 +145,10 @@ func (h *logHistory) chooseImage() (chosen *imageCopy, skipped error) {
 		}
 		skipped = errors.Join(skipped, image.readErr)
 	}
-	return nil, cmp.Or(skipped, error(dfs.Errorf(dfs.Corrupt, "journal: no name directory holds an image: there is none in %s", h.dirPaths())))
+
+	noImage := dfs.Errorf(dfs.Corrupt, "journal: no name directory holds an image: there is none in %s",
+		h.dirPaths())
+	return nil, cmp.Or(skipped, error(noImage))
 }
 
 // sortDirs returns the directories in the order in which they are changed; see rule 2. Those
@@ -151,6 +159,7 @@ func (p *recoveryPlan) sortDirs() []*dirScan {
 	if len(p.log) > 0 {
 		source = p.log[len(p.log)-1].dir
 	}
+
 	rank := func(s *dirScan) int {
 		switch {
 		case !s.dir.role.holdsLog():
@@ -160,7 +169,8 @@ func (p *recoveryPlan) sortDirs() []*dirScan {
 		}
 		return 0
 	}
-	return slices.SortedStableFunc(slices.Values(p.hist.all), func(a, b *dirScan) int { return rank(a) - rank(b) })
+	byRank := func(a, b *dirScan) int { return rank(a) - rank(b) }
+	return slices.SortedStableFunc(slices.Values(p.hist.all), byRank)
 }
 
 func (p *recoveryPlan) addStep(s *dirScan, step recoveryStep) {
@@ -170,7 +180,7 @@ func (p *recoveryPlan) addStep(s *dirScan, step recoveryStep) {
 
 // planCleanup adds the steps that record the new epoch in a directory, if recordsEpoch is set, and
 // remove its useless files. The epoch comes first, so that their absence does not look like a loss.
-func (p *recoveryPlan) planCleanup(s *dirScan, recordsEpoch bool) {
+func (p *recoveryPlan) planCleanup(scan *dirScan, recordsEpoch bool) {
 	// A file that may be intact is renamed only to make way for an intact copy.
 	quarantineIfFaulty := func(kind, name string, err error, isReplaced bool) {
 		state := "corrupt"
@@ -178,83 +188,104 @@ func (p *recoveryPlan) planCleanup(s *dirScan, recordsEpoch bool) {
 			state = "unreadable"
 		}
 		if IsCorruptionError(err) || (err != nil && isReplaced) {
-			warning := fmt.Sprintf("%s %s quarantined: %v", state, kind, err)
-			p.addStep(s, recoveryStep{action: stepQuarantine, name: name, suffix: corruptSuffix, warning: warning})
+			p.addStep(scan, recoveryStep{
+				action:  stepQuarantine,
+				name:    name,
+				suffix:  corruptSuffix,
+				warning: fmt.Sprintf("%s %s quarantined: %v", state, kind, err),
+			})
 		}
 	}
 
-	if s.blank {
-		p.addStep(s, recoveryStep{action: stepBeginCopy})
+	if scan.blank {
+		p.addStep(scan, recoveryStep{action: stepBeginCopy})
 	}
-	p.addStep(s, recoveryStep{action: stepRemoveLeftovers})
-	quarantineIfFaulty("Raft hard state", hardStateFile, s.hardStateErr, false)
+	p.addStep(scan, recoveryStep{action: stepRemoveLeftovers})
+	quarantineIfFaulty("Raft hard state", hardStateFile, scan.hardStateErr, false)
 	if recordsEpoch {
-		p.planEpochRecord(s)
+		p.planEpochRecord(scan)
 	}
 
-	for _, image := range s.images {
+	for _, image := range scan.images {
 		quarantineIfFaulty("image", image.Name, image.readErr, image.TxID == p.image.TxID)
 	}
-	for _, c := range s.segments {
-		quarantineIfFaulty("segment", c.Name, c.readErr, c.Last > p.image.TxID)
-		if c.stale {
-			p.addStep(s, newSupersededStep(c))
+	for _, segment := range scan.segments {
+		quarantineIfFaulty("segment", segment.Name, segment.readErr, segment.Last > p.image.TxID)
+		if segment.stale {
+			p.addStep(scan, newSupersededStep(segment))
 		}
 	}
 }
 
-func (p *recoveryPlan) planEpochRecord(s *dirScan) {
+func (p *recoveryPlan) planEpochRecord(scan *dirScan) {
 	step := recoveryStep{action: stepRecordEpoch}
-	if s.watermarkErr != nil {
-		step.suffix, step.warning = corruptSuffix, "corrupt watermark quarantined and recreated: "+s.watermarkErr.Error()
+	if scan.watermarkErr != nil {
+		step.suffix = corruptSuffix
+		step.warning = "corrupt watermark quarantined and recreated: " + scan.watermarkErr.Error()
 	}
-	p.addStep(s, step)
+	p.addStep(scan, step)
 }
 
-func newSupersededStep(c *segmentCopy) recoveryStep {
-	warning := "segment " + c.Name + " quarantined: the edit log continued without it"
-	return recoveryStep{action: stepQuarantine, dir: c.dir, name: c.Name, suffix: staleSuffix, warning: warning}
+func newSupersededStep(segment *segmentCopy) recoveryStep {
+	return recoveryStep{
+		action:  stepQuarantine,
+		dir:     segment.dir,
+		name:    segment.Name,
+		suffix:  staleSuffix,
+		warning: "segment " + segment.Name + " quarantined: the edit log continued without it",
+	}
 }
 
 // planFiles adds the steps that give a directory durable copies of the image and the log. It
 // returns the steps that seal the directory, which must wait until all directories are filled.
-func (p *recoveryPlan) planFiles(s *dirScan) (sealSteps []recoveryStep) {
+func (p *recoveryPlan) planFiles(scan *dirScan) (sealSteps []recoveryStep) {
 	copyFrom := func(from *nameDir, name string) {
-		p.addStep(s, recoveryStep{action: stepCopy, from: from, name: name, warning: "copied " + name + " from " + from.path})
+		warning := "copied " + name + " from " + from.path
+		p.addStep(scan, recoveryStep{action: stepCopy, from: from, name: name, warning: warning})
 	}
 
-	hasImage := slices.ContainsFunc(s.images, func(image *imageCopy) bool { return image.TxID == p.image.TxID && image.readErr == nil })
-	if s.dir.role.holdsImages() && !hasImage {
+	hasImage := slices.ContainsFunc(scan.images, func(image *imageCopy) bool {
+		return image.TxID == p.image.TxID && image.readErr == nil
+	})
+	if scan.dir.role.holdsImages() && !hasImage {
 		copyFrom(p.image.dir, p.image.Name)
 	}
 
 	var needed []string
 	for _, source := range p.log {
-		c := s.findCompleteCopy(source)
+		segment := scan.findCompleteCopy(source)
 		switch {
-		case c == nil && !s.dir.role.holdsLog():
+		case segment == nil && !scan.dir.role.holdsLog():
 			continue
-		case c == nil:
-			c = source
-			copyFrom(c.dir, c.Name) // this may replace a shorter copy
-		case c.InProgress:
-			p.addStep(s, recoveryStep{action: stepSync, segment: c})
+		case segment == nil:
+			segment = source
+			copyFrom(segment.dir, segment.Name) // this may replace a shorter copy
+		case segment.InProgress:
+			p.addStep(scan, recoveryStep{action: stepSync, segment: segment})
 		}
-		needed = append(needed, c.Name)
-		if !c.isFinal() {
-			sealSteps = append(sealSteps, recoveryStep{action: stepFinalize, dir: s.dir, segment: c, warning: c.describeDiscardedTail()})
+
+		needed = append(needed, segment.Name)
+		if !segment.isFinal() {
+			sealSteps = append(sealSteps, recoveryStep{
+				action:  stepFinalize,
+				dir:     scan.dir,
+				segment: segment,
+				warning: segment.describeDiscardedTail(),
+			})
 		}
 	}
 
-	if s.blank {
-		p.addStep(s, recoveryStep{action: stepFinishCopy})
+	if scan.blank {
+		p.addStep(scan, recoveryStep{action: stepFinishCopy})
 	}
 
-	for _, c := range s.segments {
-		isNext := c.First == p.last+1                  // it is empty, and the new epoch's segment replaces it
-		isOld := c.isFinal() && c.last <= p.image.TxID // an older image may need it
-		if c.isUsable() && !slices.Contains(needed, c.Name) && !isNext && !isOld {
-			sealSteps = append(sealSteps, newSupersededStep(c))
+	for _, segment := range scan.segments {
+		// Two kinds of unneeded segments stay: the empty one that the new epoch's segment replaces,
+		// and those that an older image may need.
+		isNext := segment.First == p.last+1
+		isOld := segment.isFinal() && segment.last <= p.image.TxID
+		if segment.isUsable() && !slices.Contains(needed, segment.Name) && !isNext && !isOld {
+			sealSteps = append(sealSteps, newSupersededStep(segment))
 		}
 	}
 	return sealSteps

@@ -31,9 +31,15 @@ func (r *recovery) progressReportingFS(image string, size int64) vfs.FS {
 	if r.progress == nil {
 		return r.fs
 	}
-	m := progressFS{r.fs, r, Progress{Image: image, Total: size}, new(atomic.Int64)}
-	r.reportProgress(m.base)
-	return m
+
+	fs := progressFS{
+		FS:        r.fs,
+		r:         r,
+		base:      Progress{Image: image, Total: size},
+		bytesRead: new(atomic.Int64),
+	}
+	r.reportProgress(fs.base)
+	return fs
 }
 
 // Open opens an existing file for reading.
@@ -47,13 +53,15 @@ func (p progressFS) Open(name string) (vfs.File, error) {
 
 type progressFile struct {
 	vfs.File
-	m progressFS
+	fs progressFS
 }
 
 func (f progressFile) ReadAt(b []byte, at int64) (int, error) {
 	n, err := f.File.ReadAt(b, at)
-	p := f.m.base
-	p.Done = min(f.m.bytesRead.Add(int64(n)), p.Total) // cap the progress at the file size: checksums can be read twice
-	f.m.r.reportProgress(p)
+
+	// Cap the progress at the file size, because checksums can be read twice.
+	progress := f.fs.base
+	progress.Done = min(f.fs.bytesRead.Add(int64(n)), progress.Total)
+	f.fs.r.reportProgress(progress)
 	return n, err
 }

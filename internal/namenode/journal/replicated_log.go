@@ -79,9 +79,9 @@ func OpenReplicatedLog(ctx context.Context, opt Options) (*ReplicatedLog, error)
 	if err := r.recoverOrUnlockDirs(ctx); err != nil {
 		return nil, err
 	}
-	g := &r.raft.recovered
-	r.applied.Store(&g.pos)
-	r.entries.initFromRecovery(g)
+	recovered := &r.raft.recovered
+	r.applied.Store(&recovered.pos)
+	r.entries.initFromRecovery(recovered)
 
 	r.workers.Add(2)
 	go r.runLogWriter()
@@ -93,6 +93,7 @@ func OpenReplicatedLog(ctx context.Context, opt Options) (*ReplicatedLog, error)
 func (r *ReplicatedLog) runLogWriter() {
 	defer r.workers.Done()
 	defer r.log.idleTimer.Stop()
+
 	for {
 		_, controls, closed := r.queue.takeBatch(nil, 0)
 		for _, fn := range controls {
@@ -101,6 +102,7 @@ func (r *ReplicatedLog) runLogWriter() {
 		if len(controls) > 0 {
 			continue
 		}
+
 		if closed == errClosed {
 			return
 		}
@@ -123,14 +125,17 @@ func (r *ReplicatedLog) Append(entries ...Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
+
 	return r.runOnLogWriter(func() error {
 		if err := r.fatalError(); err != nil {
 			return err
 		}
+
 		batches, err := r.encodeEntries(entries)
 		if err != nil {
 			return err // invalid input, not a fatal error
 		}
+
 		err = r.append(entries, batches)
 		if err != nil {
 			r.stopWithFatalError(err)
@@ -180,30 +185,33 @@ func (r *ReplicatedLog) PendingWriteDuration() time.Duration { return r.entries.
 
 // encodeEntries assigns TxIDs to entries and checks that they are contiguous and decodable.
 func (r *ReplicatedLog) encodeEntries(entries []Entry) ([]*editlog.Batch, error) {
-	last, _ := r.entries.lastDurableEntry()
+	lastIndex, _ := r.entries.lastDurableEntry()
 	batches := make([]*editlog.Batch, len(entries))
-	next := r.log.next
-	for i, e := range entries {
-		if e.Index != last+uint64(i)+1 {
-			return nil, fmt.Errorf("journal: Raft log entry %d cannot follow entry %d", e.Index, last+uint64(i))
+	nextTxID := r.log.next
+
+	for i, entry := range entries {
+		if entry.Index != lastIndex+uint64(i)+1 {
+			return nil, fmt.Errorf("journal: Raft log entry %d cannot follow entry %d",
+				entry.Index, lastIndex+uint64(i))
 		}
-		b, err := e.toBatch(next)
+		batch, err := entry.toBatch(nextTxID)
 		if err != nil {
 			return nil, err
 		}
-		batches[i], next = b, b.Last()+1
+		batches[i] = batch
+		nextTxID = batch.Last() + 1
 	}
 	return batches, nil
 }
 
 func (r *ReplicatedLog) append(entries []Entry, batches []*editlog.Batch) error {
-	k := &r.log
-	if err := k.checkForDeletedFilesIfDue(); err != nil {
+	log := &r.log
+	if err := log.checkForDeletedFilesIfDue(); err != nil {
 		return err
 	}
 
-	first, start := k.next, time.Now()
-	if err := k.appendAndSync(batches...); err != nil {
+	first, start := log.next, time.Now()
+	if err := log.appendAndSync(batches...); err != nil {
 		return err
 	}
 	took := time.Since(start)
@@ -222,16 +230,17 @@ func (r *ReplicatedLog) append(entries []Entry, batches []*editlog.Batch) error 
 
 // toBatch encodes e as an edit log batch that starts at the given TxID.
 func (e *Entry) toBatch(first dfs.TxID) (*editlog.Batch, error) {
-	b := new(editlog.Batch)
-	b.Reset(first)
-	b.SetRaftEntry(e.Entry)
+	batch := new(editlog.Batch)
+	batch.Reset(first)
+	batch.SetRaftEntry(e.Entry)
+
 	if e.Kind == KindRecords {
-		if err := b.SetContents(e.Data); err != nil {
+		if err := batch.SetContents(e.Data); err != nil {
 			return nil, fmt.Errorf("journal: Raft log entry %d: %w", e.Index, err)
 		}
-		return b, nil
+		return batch, nil
 	}
-	return b, b.Add(e.Data)
+	return batch, batch.Add(e.Data)
 }
 
 // raftEntryPayload returns the payload of the Raft entry that an edit log batch stores.
@@ -251,14 +260,17 @@ func (r *ReplicatedLog) TruncateFrom(index uint64) error {
 	return r.runOnLogWriter(func() error {
 		last, ok := r.entries.txidBeforeEntry(index)
 		if pos := r.applied.Load(); !ok || last < pos.TxID {
-			err := dfs.Errorf(dfs.Corrupt, "journal: Raft truncates the log at entry %d, but entry %d was committed and applied", index, pos.Index)
+			err := dfs.Errorf(dfs.Corrupt, "journal: Raft truncates the log at entry %d, "+
+				"but entry %d was committed and applied", index, pos.Index)
 			r.stopWithFatalError(err)
 			return err
 		}
+
 		if err := r.log.truncateAfter(last); err != nil {
 			r.stopWithFatalError(err)
 			return err
 		}
+
 		r.entries.truncateFrom(index)
 		return nil
 	})
@@ -284,29 +296,30 @@ type applyResult struct {
 // Apply applies a committed entry and returns the outcome for ProposedBatch.Complete. Entries must
 // come in order; one that is already applied is skipped. Apply reads only from memory, so it can
 // run while the log writer syncs later entries.
-func (r *ReplicatedLog) Apply(e Entry) any {
-	old := r.applied.Load()
-	if e.Index <= old.Index {
+func (r *ReplicatedLog) Apply(entry Entry) any {
+	previous := r.applied.Load()
+	if entry.Index <= previous.Index {
 		return nil
 	}
 
 	// Raft can commit a leader's entry before the leader has synced it; see AppendAsync.
-	r.entries.waitDurable(e.Index)
-	first, last, ok := r.entries.txidRange(e.Index)
+	r.entries.waitDurable(entry.Index)
+	first, last, ok := r.entries.txidRange(entry.Index)
 	if !ok {
-		r.stopWithFatalError(dfs.Errorf(dfs.Corrupt, "journal: entry %d was committed, but this peer does not have it", e.Index))
+		r.stopWithFatalError(dfs.Errorf(dfs.Corrupt,
+			"journal: entry %d was committed, but this peer does not have it", entry.Index))
 		return nil
 	}
 
 	outcome := &appliedEntry{first: first}
-	pos := *old
-	pos.advanceToEntry(&e, last)
+	pos := *previous
+	pos.advanceToEntry(&entry, last)
 	var err error
-	switch e.Kind {
+	switch entry.Kind {
 	case KindRecords:
-		err = r.applyEntryRecords(&e, &pos, outcome)
+		err = r.applyEntryRecords(&entry, &pos, outcome)
 	case KindFloors:
-		r.applyIDFloors(e.Data)
+		r.applyIDFloors(entry.Data)
 		fallthrough
 	default:
 		r.opt.Lock.Lock()
@@ -315,7 +328,7 @@ func (r *ReplicatedLog) Apply(e Entry) any {
 	}
 
 	r.stats.recordAppliedTxID(last)
-	r.entries.markApplied(e.Index)
+	r.entries.markApplied(entry.Index)
 	r.applyNotifier.notify()
 	r.triggerCheckpointIfDue(last)
 	if err != nil {
@@ -324,39 +337,40 @@ func (r *ReplicatedLog) Apply(e Entry) any {
 	return outcome
 }
 
-func (r *ReplicatedLog) applyEntryRecords(e *Entry, pos *RaftPosition, outcome *appliedEntry) error {
+func (r *ReplicatedLog) applyEntryRecords(entry *Entry, pos *RaftPosition, outcome *appliedEntry) error {
 	var recs editlog.Records
-	if err := recs.SetContents(outcome.first, e.Data); err != nil {
-		return fmt.Errorf("journal: Raft log entry %d: %w", e.Index, err)
+	if err := recs.SetContents(outcome.first, entry.Data); err != nil {
+		return fmt.Errorf("journal: Raft log entry %d: %w", entry.Index, err)
 	}
 
 	outcome.results = make([]applyResult, 0, recs.Count)
-	var broken error
+	var fatalErr error
 	r.opt.Lock.Lock()
 	defer r.opt.Lock.Unlock()
 	for tx, rec := range recs.All() {
 		value, err := r.opt.Machine.Apply(tx, rec)
-		if err != nil && broken == nil && isFatalApplyError(err) {
-			broken = fmt.Errorf("journal: transaction %d can't be applied: %w", tx, err)
+		if err != nil && fatalErr == nil && isFatalApplyError(err) {
+			fatalErr = fmt.Errorf("journal: transaction %d can't be applied: %w", tx, err)
 		}
 		outcome.results = append(outcome.results, applyResult{value, err})
 	}
 
 	r.applied.Store(pos)
-	return errors.Join(broken, r.digests.verifyAndRecordDigest(r, &recs))
+	return errors.Join(fatalErr, r.digests.verifyAndRecordDigest(r, &recs))
 }
 
 // captureAppliedState snapshots the state machine for a checkpoint and sends the snapshot on the
 // channel. Raft entries that are not yet applied are not included.
-func (r *ReplicatedLog) captureAppliedState(outcome chan<- checkpointView) {
+func (r *ReplicatedLog) captureAppliedState(result chan<- checkpointView) {
 	r.opt.Lock.Lock()
 	defer r.opt.Lock.Unlock()
+
 	pos := r.AppliedPosition()
 	if uint64(pos.TxID) == r.checkpoints.lastImageTxID.Load() {
-		outcome <- checkpointView{txid: pos.TxID}
+		result <- checkpointView{txid: pos.TxID}
 		return
 	}
-	outcome <- checkpointView{txid: pos.TxID, snap: r.opt.Machine.Snapshot(), pos: &pos}
+	result <- checkpointView{txid: pos.TxID, snap: r.opt.Machine.Snapshot(), pos: &pos}
 }
 
 // Bootstrap starts a new Raft group from the current state. It treats the whole local log as
@@ -366,30 +380,33 @@ func (r *ReplicatedLog) Bootstrap(term uint64, members []byte, voters uint16) er
 	for _, e := range r.entries.unappliedEntries() {
 		r.Apply(e)
 	}
-	last, _ := r.LastEntry()
+
+	lastIndex, _ := r.LastEntry()
 	r.opt.Lock.Lock()
 	pos := r.AppliedPosition()
 	// Start the Raft index above TxID+1, so that no index of an earlier Raft group is reused. That
 	// also avoids index 1, which raft would look up in the log instead of the image.
-	pos.Index = max(uint64(pos.TxID)+2, last+1)
+	pos.Index = max(uint64(pos.TxID)+2, lastIndex+1)
 	pos.Term = term
 	pos.Members = members
 	pos.MembersAt = pos.Index
 	pos.Voters = voters
-	at := checkpointView{txid: pos.TxID, snap: r.opt.Machine.Snapshot(), pos: &pos}
+	view := checkpointView{txid: pos.TxID, snap: r.opt.Machine.Snapshot(), pos: &pos}
 	r.applied.Store(&pos)
 	r.opt.Lock.Unlock()
+
 	r.entries.resetTo(&pos)
-	if _, err := r.writeImages(at); err != nil {
+	if _, err := r.writeImages(view); err != nil {
 		return err
 	}
-	r.checkpoints.lastImageTxID.Store(uint64(at.txid))
+	r.checkpoints.lastImageTxID.Store(uint64(view.txid))
 	return nil
 }
 
 // EncodeIDFloors encodes a Raft entry that raises the minimum block ID and generation stamp.
 func EncodeIDFloors(f Floors) []byte {
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, f.BlockID), f.GenStamp)
+	b := binary.LittleEndian.AppendUint64(nil, f.BlockID)
+	return binary.LittleEndian.AppendUint64(b, f.GenStamp)
 }
 
 // applyIDFloors raises the minimum block ID and generation stamp to those in a Raft entry.
@@ -397,11 +414,12 @@ func (r *ReplicatedLog) applyIDFloors(data []byte) {
 	if len(data) != 16 {
 		return
 	}
+
 	le := binary.LittleEndian
-	f := Floors{BlockID: le.Uint64(data), GenStamp: le.Uint64(data[8:])}
-	r.durable.setIDFloors(r.durable.idFloors().fieldwiseMax(f))
+	floors := Floors{BlockID: le.Uint64(data), GenStamp: le.Uint64(data[8:])}
+	r.durable.setIDFloors(r.durable.idFloors().fieldwiseMax(floors))
 	r.queue.runOnCommitter(func() {
-		if err := r.log.raiseIDFloors(f); err != nil {
+		if err := r.log.raiseIDFloors(floors); err != nil {
 			r.stopWithFatalError(err)
 		}
 	})

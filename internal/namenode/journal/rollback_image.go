@@ -69,52 +69,59 @@ type rollbackFile struct {
 
 // listFiles returns the files of a rollback directory, or none if it cannot be read.
 func (r RollbackImages) listFiles(dir string) (files []rollbackFile) {
+	markers := []string{begunMarker, imageMarker, votedMarker, decidedMarker, endedMarker}
 	entries, _ := r.FS.ReadDir(dir)
 	for _, e := range entries {
 		kind, rest, _ := strings.Cut(e.Name, "_")
 		number, detail, _ := strings.Cut(rest, "_")
-		f := rollbackFile{name: e.Name}
+
+		file := rollbackFile{name: e.Name}
 		upgrade, err := strconv.ParseUint(number, 10, 64)
-		if err == nil && slices.Contains([]string{begunMarker, imageMarker, votedMarker, decidedMarker, endedMarker}, kind) {
-			f.kind, f.detail, f.upgrade = kind, detail, dfs.TxID(upgrade)
+		if err == nil && slices.Contains(markers, kind) {
+			file.kind = kind
+			file.detail = detail
+			file.upgrade = dfs.TxID(upgrade)
 		}
-		files = append(files, f)
+		files = append(files, file)
 	}
 	return files
 }
 
 // Inspect returns the status. It skips the directories that it cannot read.
-func (r RollbackImages) Inspect() (s RollbackStatus) {
+func (r RollbackImages) Inspect() (status RollbackStatus) {
 	var files []rollbackFile
 	for _, dir := range r.Dirs {
 		files = append(files, r.listFiles(path.Join(dir, rollbackDir))...)
 	}
+
 	var newest dfs.TxID
-	for _, f := range files {
-		newest = max(newest, f.upgrade)
-		if f.kind == endedMarker {
-			s.Ended = max(s.Ended, f.upgrade)
+	for _, file := range files {
+		newest = max(newest, file.upgrade)
+		if file.kind == endedMarker {
+			status.Ended = max(status.Ended, file.upgrade)
 		}
-		s.OptionUsed = s.OptionUsed || f.name == optionUsedFile
+		status.OptionUsed = status.OptionUsed || file.name == optionUsedFile
 	}
-	if newest == s.Ended {
-		return s
+	if newest == status.Ended {
+		return status
 	}
-	s.Upgrade = newest
-	for _, f := range files {
+
+	// The newest upgrade is still in progress.
+	status.Upgrade = newest
+	for _, file := range files {
 		switch {
-		case f.upgrade != s.Upgrade:
-		case f.kind == imageMarker:
-			s.HasImage = true
-		case f.kind == decidedMarker:
-			s.Decided = true
-		case f.kind == votedMarker:
-			group, founder, _ := strings.Cut(f.detail, "_")
-			s.Vote.Group = group
-			s.Vote.Founder, _ = url.QueryUnescape(founder) // Vote has escaped it
+		case file.upgrade != status.Upgrade:
+		case file.kind == imageMarker:
+			status.HasImage = true
+		case file.kind == decidedMarker:
+			status.Decided = true
+		case file.kind == votedMarker:
+			group, founder, _ := strings.Cut(file.detail, "_")
+			status.Vote.Group = group
+			status.Vote.Founder, _ = url.QueryUnescape(founder) // Vote has escaped it
 		}
 	}
-	return s
+	return status
 }
 
 // writeToAllDirs calls write for each rollback directory. It fails only if all calls do.
@@ -122,7 +129,8 @@ func (r RollbackImages) writeToAllDirs(write func(dir string) error) error {
 	var errs []error
 	for _, dir := range r.Dirs {
 		_, err := r.FS.Stat(path.Join(dir, "current")) // a disk that is not mounted must stay empty
-		if dir = path.Join(dir, rollbackDir); err == nil {
+		dir = path.Join(dir, rollbackDir)
+		if err == nil {
 			err = r.FS.MkdirAll(dir)
 		}
 		if err == nil {
@@ -130,6 +138,7 @@ func (r RollbackImages) writeToAllDirs(write func(dir string) error) error {
 		}
 		errs = append(errs, err)
 	}
+
 	if slices.Contains(errs, nil) {
 		return nil
 	}
@@ -192,8 +201,11 @@ func (r RollbackImages) End(upgrade dfs.TxID) error {
 	if err := r.writeMarker(marker); err != nil {
 		return err
 	}
-	// What remains is harmless.
-	_ = r.removeFiles(func(f rollbackFile) bool { return 0 < f.upgrade && f.upgrade <= upgrade && f.name != marker })
+
+	// Files that cannot be removed are harmless, now that the marker exists.
+	_ = r.removeFiles(func(f rollbackFile) bool {
+		return 0 < f.upgrade && f.upgrade <= upgrade && f.name != marker
+	})
 	return nil
 }
 
@@ -204,13 +216,16 @@ func (r RollbackImages) RemoveUpgradesAfter(last dfs.TxID) error {
 
 // Load passes the first intact copy of an upgrade's image to restore, which returns the digest of
 // the result.
-func (r RollbackImages) Load(upgrade dfs.TxID, restore func(dfs.SectionSource) (dfs.Digest, error)) (cluster dfs.ClusterInfo, err error) {
+func (r RollbackImages) Load(
+	upgrade dfs.TxID, restore func(dfs.SectionSource) (dfs.Digest, error),
+) (cluster dfs.ClusterInfo, err error) {
 	load := func(dir string) error {
 		img, err := fsimage.Open(r.FS, dir, fsimage.ImageFileName(upgrade), nil)
 		if err != nil {
 			return err
 		}
 		defer img.Close()
+
 		cluster = img.Info().Cluster
 		digest, err := restore(img)
 		if err == nil && digest != img.Info().Digest {
@@ -218,6 +233,7 @@ func (r RollbackImages) Load(upgrade dfs.TxID, restore func(dfs.SectionSource) (
 		}
 		return err
 	}
+
 	var errs []error
 	for _, dir := range r.Dirs {
 		if err = load(path.Join(dir, rollbackDir)); err == nil {
@@ -232,7 +248,9 @@ func (r RollbackImages) Load(upgrade dfs.TxID, restore func(dfs.SectionSource) (
 // upgrade's image. It moves the old files aside without reading them. hardState is empty for a
 // standalone NameNode. If RollBack is interrupted, Inspect says so, and it must be called again
 // before the NameNode starts.
-func (r RollbackImages) RollBack(upgrade dfs.TxID, info fsimage.Info, sections []dfs.Section, hardState string) error {
+func (r RollbackImages) RollBack(
+	upgrade dfs.TxID, info fsimage.Info, sections []dfs.Section, hardState string,
+) error {
 	decide := func() error { return r.writeMarker(formatMarker(decidedMarker, upgrade)) }
 	if err := r.replaceNamespace(info, sections, hardState, decide); err != nil {
 		return err
@@ -246,11 +264,20 @@ func (r RollbackImages) FormatRaftPeer(cluster dfs.ClusterInfo, hardState string
 }
 
 // replaceNamespace locks the directories, calls onLocked, and formats them with the given state.
-func (r RollbackImages) replaceNamespace(info fsimage.Info, sections []dfs.Section, hardState string, onLocked func() error) error {
-	f := &formatter{fs: r.FS, cluster: info.Cluster, dirs: newNameDirs(r.Dirs, r.EditsDirs), info: info, sections: sections}
+func (r RollbackImages) replaceNamespace(
+	info fsimage.Info, sections []dfs.Section, hardState string, onLocked func() error,
+) error {
+	f := &formatter{
+		fs:       r.FS,
+		cluster:  info.Cluster,
+		dirs:     newNameDirs(r.Dirs, r.EditsDirs),
+		info:     info,
+		sections: sections,
+	}
 	if hardState != "" {
 		f.vote = &hardStateRecord{sequence: 1, text: hardState}
 	}
+
 	err := f.lockDirsAndCheckEmpty(true)
 	if err == nil {
 		err = onLocked()
@@ -268,6 +295,7 @@ func (f *formatter) removeRollbackFiles(d *nameDir) error {
 	if errors.Is(err, iofs.ErrNotExist) {
 		return nil
 	}
+
 	for _, e := range entries {
 		err = errors.Join(err, f.fs.Remove(path.Join(dir, e.Name)))
 	}

@@ -15,81 +15,91 @@ import (
 // A peer that lost acknowledged entries could help elect a leader that lacks them too. The
 // markIncomplete callback therefore first rewrites the hard state, if any, to record durably that
 // the peer may be missing entries.
-func SalvageCorruptDirs(fs vfs.FS, dirs, editsDirs []string, markIncomplete func(vote string) string) (err error) {
+func SalvageCorruptDirs(
+	fs vfs.FS, dirs, editsDirs []string, markIncomplete func(vote string) string,
+) (err error) {
 	fs = vfs.RouteToRoots(fs)
-	all := newNameDirs(dirs, editsDirs)
+	nameDirs := newNameDirs(dirs, editsDirs)
 	defer func() {
-		for _, d := range all {
+		for _, d := range nameDirs {
 			err = errors.Join(err, d.releaseLock())
 		}
 	}()
-	var surveys []*dirScan
-	for _, d := range all {
+
+	var scans []*dirScan
+	for _, d := range nameDirs {
 		if err := d.acquireLock(fs); err != nil {
 			return err
 		}
-		s, err := scanDir(fs, d)
+		scan, err := scanDir(fs, d)
 		if err != nil {
 			return err
 		}
-		if !s.blank {
-			surveys = append(surveys, s)
+		if !scan.blank {
+			scans = append(scans, scan)
 		}
 	}
-	hist := newLogHistory(surveys, 0)
-	if m := hist.newestHardState(); m != nil {
-		marked := &hardStateRecord{sequence: m.sequence + 1, text: markIncomplete(m.text)}
-		for _, s := range surveys {
-			if err := marked.write(fs, s.dir.cur); err != nil {
+
+	hist := newLogHistory(scans, 0)
+	if hardState := hist.newestHardState(); hardState != nil {
+		marked := &hardStateRecord{sequence: hardState.sequence + 1, text: markIncomplete(hardState.text)}
+		for _, scan := range scans {
+			if err := marked.write(fs, scan.dir.cur); err != nil {
 				return err
 			}
 		}
 	}
-	rep, err := Inspect(fs, dirs, editsDirs...)
-	if err != nil || rep.Recoverable {
+
+	report, err := Inspect(fs, dirs, editsDirs...)
+	if err != nil || report.Recoverable {
 		return err
 	}
-	if rep.HasUnreadableFiles { // startup had not yet read them
-		return operatorNeededError{errors.New(rep.Problem)}
+	if report.HasUnreadableFiles { // startup had not yet read them
+		return operatorNeededError{errors.New(report.Problem)}
 	}
-	if len(rep.Choices) > 0 {
-		return rep.Choices[0].apply(fs)
+	if len(report.Choices) > 0 {
+		return report.Choices[0].apply(fs)
 	}
-	return quarantineAllImagesAndLogs(fs, surveys, hist)
+	return quarantineAllImagesAndLogs(fs, scans, hist)
 }
 
 // quarantineAllImagesAndLogs leaves a peer's directories with only its identity and hard state. The
 // peer restarts with an empty state and gets an image from the leader.
 func quarantineAllImagesAndLogs(fs vfs.FS, scans []*dirScan, hist *logHistory) error {
 	mark := watermark{}
-	for _, s := range scans {
-		if s.mark != nil {
-			mark.floors = mark.floors.fieldwiseMax(s.mark.floors)
+	for _, scan := range scans {
+		if scan.mark != nil {
+			mark.floors = mark.floors.fieldwiseMax(scan.mark.floors)
 		}
 	}
 	mark.starts = []epochStart{{epoch: NextEpoch(hist.newestEpoch()), first: 1}}
-	for _, s := range scans {
-		entries, err := fs.ReadDir(s.dir.cur)
+
+	for _, scan := range scans {
+		entries, err := fs.ReadDir(scan.dir.cur)
 		if err != nil {
 			return err
 		}
-		for _, e := range entries {
-			_, log := editlog.ParseSegmentName(e.Name)
-			if _, image := fsimage.ParseImageFileName(e.Name); !image && !log && e.Name != watermarkFile {
+		for _, entry := range entries {
+			_, isSegment := editlog.ParseSegmentName(entry.Name)
+			_, isImage := fsimage.ParseImageFileName(entry.Name)
+			if !isImage && !isSegment && entry.Name != watermarkFile {
 				continue
 			}
-			if err := quarantineFile(fs, s.dir.cur, e.Name, corruptSuffix); err != nil {
+			if err := quarantineFile(fs, scan.dir.cur, entry.Name, corruptSuffix); err != nil {
 				return err
 			}
 		}
 	}
-	for _, s := range scans {
-		if s.dir.role.holdsImages() {
-			if _, err := fsimage.Write(fs, s.dir.cur, fsimage.Info{Cluster: s.cluster}, nil, fsimage.WriteOptions{}); err != nil {
+
+	// Start again from an empty image, in a new epoch that keeps the ID floors.
+	for _, scan := range scans {
+		if scan.dir.role.holdsImages() {
+			info := fsimage.Info{Cluster: scan.cluster}
+			if _, err := fsimage.Write(fs, scan.dir.cur, info, nil, fsimage.WriteOptions{}); err != nil {
 				return err
 			}
 		}
-		if err := s.dir.recordEpoch(fs, s.cluster, mark, nil); err != nil {
+		if err := scan.dir.recordEpoch(fs, scan.cluster, mark, nil); err != nil {
 			return err
 		}
 	}

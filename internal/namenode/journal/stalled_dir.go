@@ -34,12 +34,15 @@ type watchedDir struct {
 
 // NewStallWatcher returns a watcher for the directories that Options.Dirs and Options.EditsDirs
 // will name. It watches nothing if there is only one directory.
-func NewStallWatcher(fs vfs.FS, dirs, editsDirs []string, timeout time.Duration, log *slog.Logger) *StallWatcher {
+func NewStallWatcher(
+	fs vfs.FS, dirs, editsDirs []string, timeout time.Duration, log *slog.Logger,
+) *StallWatcher {
 	w := &StallWatcher{fs: fs}
 	all := newNameDirs(dirs, editsDirs)
 	if len(all) < 2 {
 		return w
 	}
+
 	for _, dir := range all {
 		d := &watchedDir{path: dir.path, prefix: path.Clean(dir.path), role: dir.role}
 		d.stalls = vfs.NewStallDetector(vfs.StallOptions{
@@ -47,7 +50,8 @@ func NewStallWatcher(fs vfs.FS, dirs, editsDirs []string, timeout time.Duration,
 			CanBypass: func() bool {
 				ok := w.canContinueWithout(d)
 				if !ok && !d.warned.Swap(true) {
-					log.Error("name directory has stalled, and no other can take over; waiting for it", "dir", d.path)
+					log.Error("name directory has stalled, and no other can take over; waiting for it",
+						"dir", d.path)
 				}
 				return ok
 			},
@@ -63,6 +67,7 @@ func NewStallWatcher(fs vfs.FS, dirs, editsDirs []string, timeout time.Duration,
 		d.stalls.SetInterruptible(true)
 		w.dirs = append(w.dirs, d)
 	}
+
 	// If directories are nested, the innermost one must match first.
 	slices.SortStableFunc(w.dirs, func(a, b *watchedDir) int { return len(b.prefix) - len(a.prefix) })
 	w.fs = vfs.WatchDisks(fs, w.findDetector)
@@ -97,12 +102,15 @@ func (w *StallWatcher) canContinueWithout(stalled *watchedDir) bool {
 	if s == nil {
 		return false
 	}
+
 	status := s.stats.copyStats().Dirs
-	hasImages, hasLog := !stalled.role.holdsImages(), !stalled.role.holdsLog()
+	hasImages := !stalled.role.holdsImages()
+	hasLog := !stalled.role.holdsLog()
 	for _, d := range w.dirs {
-		failed := slices.ContainsFunc(status, func(s DirStats) bool { return s.Dir == d.path && !s.Alive })
+		failed := slices.ContainsFunc(status, func(dir DirStats) bool { return dir.Dir == d.path && !dir.Alive })
 		if d != stalled && !failed && d.stalls.Responds(w.fs, d.path) {
-			hasImages, hasLog = hasImages || d.role.holdsImages(), hasLog || d.role.holdsLog()
+			hasImages = hasImages || d.role.holdsImages()
+			hasLog = hasLog || d.role.holdsLog()
 		}
 	}
 	return hasImages && hasLog

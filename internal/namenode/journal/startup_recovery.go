@@ -20,8 +20,8 @@ import (
 // watermarks, file names, sync markers and images (logHistory.lastDurable). Replay must reach it or
 // fail:
 //
-//	image 4711 ──▶ edits 4700-4799 ──▶ edits 4800-4899 ──▶ in progress 4900 … 4923   last durable: 4923
-//	               (from 4712 on)
+//	image 4711 ──▶ edits 4700-4799 ──▶ edits 4800-4899 ──▶ in progress 4900 … 4923
+//	               (from 4712 on)                          last durable: 4923
 //
 // Every directory has a copy of each file, and planRecovery chooses one. If it turns out to be
 // corrupt or unreadable, that is added to the description of its directory, and recovery plans
@@ -56,12 +56,12 @@ func (r *recovery) run(scans []*dirScan) (*recoveryPlan, error) {
 		if err := r.ctx.Err(); err != nil {
 			return nil, err
 		}
-		p, err := planRecovery(scans, rand.Uint32())
+		plan, err := planRecovery(scans, rand.Uint32())
 		if err == nil {
-			err = r.loadState(p, scans)
+			err = r.loadState(plan, scans)
 		}
 		if err != errPlanAgain {
-			return p, err
+			return plan, err
 		}
 	}
 }
@@ -69,18 +69,21 @@ func (r *recovery) run(scans []*dirScan) (*recoveryPlan, error) {
 // loadState loads a plan's image and replays its log, except for what an earlier call has done. It
 // ignores failures of individual operations, such as "file exists", which failed in the same way
 // when they were first applied.
-func (r *recovery) loadState(p *recoveryPlan, scans []*dirScan) error {
+func (r *recovery) loadState(plan *recoveryPlan, scans []*dirScan) error {
 	if r.image == nil {
-		p.image.readErr = r.loadImageCopy(p.image)
-		if p.image.readErr != nil {
+		plan.image.readErr = r.loadImageCopy(plan.image)
+		if plan.image.readErr != nil {
 			return errPlanAgain
 		}
-		r.image, r.last, r.goal = p.image, p.image.TxID, p.last
-		r.raft.applied, r.raft.hasRaftEntries = p.mark.applied, p.mark.applied > 0
+		r.image = plan.image
+		r.last = plan.image.TxID
+		r.goal = plan.last
+		r.raft.applied = plan.mark.applied
+		r.raft.hasRaftEntries = plan.mark.applied > 0
 	}
 
-	for _, c := range p.log {
-		readErr, err := r.replaySegment(c)
+	for _, segment := range plan.log {
+		readErr, err := r.replaySegment(segment)
 		switch {
 		case errors.Is(err, errLogDiverged) && r.last == r.image.TxID:
 			// A follower crashed after it installed the leader's image, and still has its old log.
@@ -89,7 +92,7 @@ func (r *recovery) loadState(p *recoveryPlan, scans []*dirScan) error {
 		case err != nil:
 			return err
 		case readErr != nil:
-			recordSegmentFault(scans, c, readErr)
+			recordSegmentFault(scans, segment, readErr)
 			return errPlanAgain
 		}
 	}
@@ -109,53 +112,56 @@ func recordSegmentFault(scans []*dirScan, faulty *segmentCopy, err error) {
 
 // loadImageCopy restores the machine from one copy of an image. Besides the file's checksums, it
 // verifies the loaded state against the image's digest.
-func (r *recovery) loadImageCopy(c *imageCopy) error {
-	img, err := fsimage.Open(r.progressReportingFS(c.dir.cur+"/"+c.Name, c.Size), c.dir.cur, c.Name, &r.cluster)
+func (r *recovery) loadImageCopy(image *imageCopy) error {
+	fs := r.progressReportingFS(image.dir.cur+"/"+image.Name, image.Size)
+	reader, err := fsimage.Open(fs, image.dir.cur, image.Name, &r.cluster)
 	if err != nil {
 		return err
 	}
-	defer img.Close()
+	defer reader.Close()
 
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	if c.TxID == 0 && len(img.Sections()) == 0 && !r.usedMachine {
+	if image.TxID == 0 && len(reader.Sections()) == 0 && !r.usedMachine {
 		return nil // the empty image written by Format leaves nothing to restore
 	}
 
 	r.usedMachine = true
-	if err := r.machine.Restore(img); err != nil {
-		return fmt.Errorf("journal: load %s/%s: %w", c.dir.cur, c.Name, err)
+	if err := r.machine.Restore(reader); err != nil {
+		return fmt.Errorf("journal: load %s/%s: %w", image.dir.cur, image.Name, err)
 	}
-	if got, want := r.machine.Digest(), img.Info().Digest; got != want {
+	if got, want := r.machine.Digest(), reader.Info().Digest; got != want {
 		return dfs.Errorf(dfs.Corrupt, "journal: %s/%s loads to a state with digest %x, but was saved with %x",
-			c.dir.cur, c.Name, got, want)
+			image.dir.cur, image.Name, got, want)
 	}
-	return r.raft.loadPositionFromImage(img)
+	return r.raft.loadPositionFromImage(reader)
 }
 
 // replaySegment applies the transactions of a segment that are not yet replayed. readErr is a fault
 // of this copy, and err one that another copy would not avoid.
-func (r *recovery) replaySegment(c *segmentCopy) (readErr, err error) {
-	rd, err := editlog.OpenReader(r.fs, c.dir.cur, c.Segment, &r.cluster)
+func (r *recovery) replaySegment(segment *segmentCopy) (readErr, err error) {
+	reader, err := editlog.OpenReader(r.fs, segment.dir.cur, segment.Segment, &r.cluster)
 	if err != nil {
 		return err, nil
 	}
-	defer rd.Close()
+	defer reader.Close()
 
-	for rd.NextTx() <= c.last || c.isFinal() { // a final segment must be readable to its end
-		recs, err := rd.Next()
+	// A final segment must be readable to its end.
+	for reader.NextTx() <= segment.last || segment.isFinal() {
+		recs, err := reader.Next()
 		atEnd := err == io.EOF || errors.Is(err, editlog.ErrTorn)
-		overshoots := err == nil && recs.Last() > c.last
+		overshoots := err == nil && recs.Last() > segment.last
 		switch {
-		case err == io.EOF && rd.NextTx() > c.last:
+		case err == io.EOF && reader.NextTx() > segment.last:
 			return nil, nil
 		case atEnd || overshoots:
-			return dfs.Errorf(dfs.Corrupt, "journal: %s has no batch that ends with transaction %d", c, c.last), nil
+			return dfs.Errorf(dfs.Corrupt, "journal: %s has no batch that ends with transaction %d",
+				segment, segment.last), nil
 		case err != nil:
 			return err, nil
 		}
 
-		if err := cmp.Or(r.ctx.Err(), r.replayBatch(c, recs)); err != nil {
+		if err := cmp.Or(r.ctx.Err(), r.replayBatch(segment, recs)); err != nil {
 			return nil, err
 		}
 	}
@@ -163,13 +169,19 @@ func (r *recovery) replaySegment(c *segmentCopy) (readErr, err error) {
 }
 
 // replayBatch applies one batch, skipping transactions that are already applied.
-func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
+func (r *recovery) replayBatch(segment *segmentCopy, recs *editlog.Records) error {
 	corruption := func(tx dfs.TxID, err error) error {
-		return &editlog.CorruptError{Segment: c.String(), Offset: recs.Offset, TxID: tx, Durable: recs.Last(), Err: err}
+		return &editlog.CorruptError{
+			Segment: segment.String(),
+			Offset:  recs.Offset,
+			TxID:    tx,
+			Durable: recs.Last(),
+			Err:     err,
+		}
 	}
 
 	if recs.Entry != nil {
-		if done, err := r.replayRaftEntry(recs); done || err != nil {
+		if skip, err := r.replayRaftEntry(recs); skip || err != nil {
 			return err
 		}
 	} else if err := r.raft.rejectBatchAfterUncommittedEntries(recs); err != nil {
@@ -181,12 +193,11 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 
 	// Verify the state digest in the batch. A mismatch stops replay: either this version applies a
 	// record differently than the version that logged it, or memory is faulty.
-	if m := recs.Mark; m != nil {
-		if got, ok := r.digests.lookup(m.TxID); ok && got != m.Digest {
-			return corruption(
-				m.TxID,
-				dfs.Errorf(dfs.Corrupt, "replay yields a state with digest %x after transaction %d, but the edit log has %x", got, m.TxID, m.Digest),
-			)
+	if mark := recs.Mark; mark != nil {
+		if got, ok := r.digests.lookup(mark.TxID); ok && got != mark.Digest {
+			return corruption(mark.TxID, dfs.Errorf(dfs.Corrupt,
+				"replay yields a state with digest %x after transaction %d, but the edit log has %x",
+				got, mark.TxID, mark.Digest))
 		}
 	}
 

@@ -102,8 +102,10 @@ func (sr *statsRecorder) recordBatch(txns, bytes int, took time.Duration) {
 // recordRecovery initializes the counters from the result of recovery.
 func (sr *statsRecorder) recordRecovery(r *recovery, segmentStart dfs.TxID) {
 	file, err := r.fs.Stat(r.image.dir.cur + "/" + r.image.Name)
+
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
+
 	sr.stats.LastTx = r.last
 	sr.stats.Replayed = r.replayedTxns
 	sr.stats.Segment = segmentStart
@@ -128,10 +130,12 @@ func (sr *statsRecorder) recordAppliedTxID(last dfs.TxID) {
 func (sr *statsRecorder) recordCheckpoint(txid dfs.TxID, start time.Time, bytes int64, err error) {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
+
 	if err != nil {
 		sr.stats.CheckpointErr = err.Error()
 		return
 	}
+
 	sr.stats.Checkpoints++
 	sr.stats.CheckpointErr = ""
 	sr.stats.Checkpoint = CheckpointStats{TxID: txid, At: start, Duration: time.Since(start), Bytes: bytes}
@@ -140,15 +144,17 @@ func (sr *statsRecorder) recordCheckpoint(txid dfs.TxID, start time.Time, bytes 
 func (sr *statsRecorder) recordDirStatus(dir string, alive bool, err error) {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
-	d := DirStats{Dir: dir, Alive: alive}
+
+	status := DirStats{Dir: dir, Alive: alive}
 	if err != nil {
-		d.Err = err.Error()
+		status.Err = err.Error()
 	}
+
 	for i := range sr.stats.Dirs {
 		if sr.stats.Dirs[i].Dir == dir {
-			sr.stats.Dirs[i] = d
+			sr.stats.Dirs[i] = status
 			return
 		}
 	}
-	sr.stats.Dirs = append(sr.stats.Dirs, d)
+	sr.stats.Dirs = append(sr.stats.Dirs, status)
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // A Raft follower may have to truncate its log's suffix: entries from a leader that lost the next
-// election before a majority had them. No client was ever acknowledged for them, so recovery must
-// not mistake the truncation for corruption or a lost tail.
+// election before a majority had them. Those entries were never acknowledged to a client, so
+// recovery must not mistake the truncation for corruption or a lost tail.
 //
 // The watermark is the commit point. Before any segment changes, it gets a new epoch start that is
 // marked as a truncation:
@@ -48,11 +48,13 @@ func (s *dirScan) invalidateTruncatedTxns(olderEpochs []epochStart, last dfs.TxI
 	isOlder := func(epoch uint64) bool {
 		return slices.ContainsFunc(olderEpochs, func(e epochStart) bool { return e.epoch == epoch })
 	}
+
 	for _, c := range s.segments {
 		if isOlder(c.epoch) {
 			c.invalidateTxnsAfter(last)
 		}
 	}
+
 	if s.mark != nil && isOlder(s.mark.lastEpoch()) {
 		s.mark.durable = min(s.mark.durable, last)
 	}
@@ -63,14 +65,19 @@ func (s *dirScan) invalidateTruncatedTxns(olderEpochs []epochStart, last dfs.TxI
 func (c *segmentCopy) invalidateTxnsAfter(last dfs.TxID) {
 	switch {
 	case c.First > last:
-		c.stale, c.readErr = true, nil
-		c.last, c.lastDurable, c.lastAcked = 0, 0, 0
+		c.stale = true
+		c.readErr = nil
+		c.last = 0
+		c.lastDurable = 0
+		c.lastAcked = 0
 	case c.lastDurable > last:
 		if c.last >= last { // ignore corruption, which can only be in the truncated part
 			c.readErr = nil
 		}
 		c.truncated = true
-		c.last, c.lastDurable, c.lastAcked = min(c.last, last), last, min(c.lastAcked, last)
+		c.last = min(c.last, last)
+		c.lastDurable = last
+		c.lastAcked = min(c.lastAcked, last)
 	}
 }
 
@@ -80,11 +87,14 @@ func (w *logWriter) truncateAfter(last dfs.TxID) error {
 	if err := w.s.fatalError(); err != nil {
 		return err
 	}
-	unused := w.next == w.first // an empty in-progress segment is simply recreated
+
+	inProgressIsEmpty := w.next == w.first // an empty in-progress segment is simply recreated
 	if err := w.recordTruncation(last); err != nil {
 		return err
 	}
-	err := w.forEachLogDir(func(d *nameDir) error { return truncateSegments(w.s.opt.FS, d.cur, last, unused) }, nil)
+
+	truncate := func(d *nameDir) error { return truncateSegments(w.s.opt.FS, d.cur, last, inProgressIsEmpty) }
+	err := w.forEachLogDir(truncate, nil)
 	if err == nil {
 		err = w.forEachLogDir(w.startSegment, nil)
 	}
@@ -98,10 +108,13 @@ func (w *logWriter) recordTruncation(last dfs.TxID) error {
 	w.next = last + 1
 	w.first = last + 1
 	w.hasSyncMarker = true
-	w.mark.durable, w.mark.segment = last, last+1
-	w.mark.starts = append(slices.Clip(w.mark.starts), epochStart{epoch: w.epoch, first: last + 1, truncation: true})
+	w.mark.durable = last
+	w.mark.segment = last + 1
+	start := epochStart{epoch: w.epoch, first: last + 1, truncation: true}
+	w.mark.starts = append(slices.Clip(w.mark.starts), start)
 	w.s.durable.txid.Store(uint64(last))
-	err := w.forEachLogDir(func(d *nameDir) error {
+
+	closeLogAndSyncMark := func(d *nameDir) error {
 		if err := d.log.Close(); err != nil {
 			return err
 		}
@@ -110,10 +123,11 @@ func (w *logWriter) recordTruncation(last dfs.TxID) error {
 			return err
 		}
 		return d.mark.sync()
-	}, nil)
-	if err != nil {
+	}
+	if err := w.forEachLogDir(closeLogAndSyncMark, nil); err != nil {
 		return err
 	}
+
 	// Image-only directories come last: startup insists on a log that has reached their epoch.
 	for _, d := range w.s.dirs {
 		if d.imageOnlyActive {
@@ -132,6 +146,7 @@ func truncateSegments(fs vfs.FS, dir string, last dfs.TxID, inProgressIsEmpty bo
 	if err != nil {
 		return err
 	}
+
 	for _, seg := range segs {
 		switch {
 		case !seg.InProgress && seg.Last <= last:

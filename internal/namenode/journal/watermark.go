@@ -115,12 +115,13 @@ func clusterFingerprint(c dfs.ClusterInfo) uint64 {
 func (w *watermark) appendEncodedSlot(b []byte, seq, fingerprint uint64) []byte {
 	le := binary.LittleEndian
 	starts := w.starts[max(0, len(w.starts)-maxStarts):]
-	b = append(b, watermarkMagic[:]...)
 	version := w.minFormatVersion()
 	used := startsOffset + 16*len(starts) + 4
 	if version > 1 {
 		used += 8
 	}
+
+	b = append(b, watermarkMagic[:]...)
 	b = le.AppendUint32(b, version)
 	b = le.AppendUint32(b, uint32(used))
 	b = le.AppendUint64(b, seq)
@@ -136,14 +137,16 @@ func (w *watermark) appendEncodedSlot(b []byte, seq, fingerprint uint64) []byte 
 		flags = flagLogElsewhere
 	}
 	b = le.AppendUint32(b, flags)
-	for _, s := range starts {
-		first := uint64(s.first)
-		if s.truncation {
+
+	for _, start := range starts {
+		first := uint64(start.first)
+		if start.truncation {
 			first |= truncationBit
 		}
-		b = le.AppendUint64(b, s.epoch)
+		b = le.AppendUint64(b, start.epoch)
 		b = le.AppendUint64(b, first)
 	}
+
 	if version > 1 {
 		b = le.AppendUint64(b, uint64(w.applied))
 	}
@@ -152,45 +155,57 @@ func (w *watermark) appendEncodedSlot(b []byte, seq, fingerprint uint64) []byte 
 
 // decodeWatermarkSlot decodes one of the two records in a watermark file. It returns a
 // dfs.IncorrectVersion error if the format is too new.
-func decodeWatermarkSlot(b []byte, wantFingerprint uint64) (w watermark, seq uint64, err error) {
+func decodeWatermarkSlot(b []byte, wantFingerprint uint64) (mark watermark, seq uint64, err error) {
 	le := binary.LittleEndian
 	if len(b) < startsOffset+4 || [8]byte(b[:8]) != watermarkMagic {
-		return w, 0, dfs.Errorf(dfs.Corrupt, "wrong magic")
+		return mark, 0, dfs.Errorf(dfs.Corrupt, "wrong magic")
 	}
 	used := int(le.Uint32(b[12:]))
 	if used < startsOffset+4 || used > len(b) {
-		return w, 0, dfs.Errorf(dfs.Corrupt, "invalid used length of %d bytes", used)
+		return mark, 0, dfs.Errorf(dfs.Corrupt, "invalid used length of %d bytes", used)
 	}
 	if sum, want := crc32.Checksum(b[:used-4], protocol.Castagnoli), le.Uint32(b[used-4:]); sum != want {
-		return w, 0, dfs.Errorf(dfs.Corrupt, "checksum is %08x, computed %08x", want, sum)
+		return mark, 0, dfs.Errorf(dfs.Corrupt, "checksum is %08x, computed %08x", want, sum)
 	}
+
 	version := le.Uint32(b[8:])
 	if version == 0 || version > watermarkVersion {
-		return w, 0, dfs.Errorf(dfs.IncorrectVersion, "unsupported version %d (this program reads up to %d)", version, watermarkVersion)
+		return mark, 0, dfs.Errorf(dfs.IncorrectVersion, "unsupported version %d (this program reads up to %d)",
+			version, watermarkVersion)
 	}
 	if le.Uint64(b[64:]) != wantFingerprint {
-		return w, 0, dfs.Errorf(dfs.Corrupt, "it belongs to another cluster")
+		return mark, 0, dfs.Errorf(dfs.Corrupt, "it belongs to another cluster")
 	}
-	n := int(le.Uint32(b[72:]))
-	rest := 4
+
+	numStarts := int(le.Uint32(b[72:]))
+	trailerSize := 4
 	if version > 1 {
-		rest += 8
+		trailerSize += 8
 	}
-	if n > maxStarts || startsOffset+16*n+rest != used {
-		return w, 0, dfs.Errorf(dfs.Corrupt, "%d epochs in %d bytes", n, used)
+	if numStarts > maxStarts || startsOffset+16*numStarts+trailerSize != used {
+		return mark, 0, dfs.Errorf(dfs.Corrupt, "%d epochs in %d bytes", numStarts, used)
 	}
-	w = watermark{
-		durable: dfs.TxID(le.Uint64(b[24:])), segment: dfs.TxID(le.Uint64(b[32:])), end: int64(le.Uint64(b[40:])),
-		floors: Floors{BlockID: le.Uint64(b[48:]), GenStamp: le.Uint64(b[56:])}, logElsewhere: le.Uint32(b[76:])&flagLogElsewhere != 0,
+
+	mark = watermark{
+		durable:      dfs.TxID(le.Uint64(b[24:])),
+		segment:      dfs.TxID(le.Uint64(b[32:])),
+		end:          int64(le.Uint64(b[40:])),
+		floors:       Floors{BlockID: le.Uint64(b[48:]), GenStamp: le.Uint64(b[56:])},
+		logElsewhere: le.Uint32(b[76:])&flagLogElsewhere != 0,
 	}
-	for p := startsOffset; n > 0; n, p = n-1, p+16 {
-		first := le.Uint64(b[p+8:])
-		w.starts = append(w.starts, epochStart{epoch: le.Uint64(b[p:]), first: dfs.TxID(first &^ truncationBit), truncation: first&truncationBit != 0})
+	for i := range numStarts {
+		offset := startsOffset + 16*i
+		first := le.Uint64(b[offset+8:])
+		mark.starts = append(mark.starts, epochStart{
+			epoch:      le.Uint64(b[offset:]),
+			first:      dfs.TxID(first &^ truncationBit),
+			truncation: first&truncationBit != 0,
+		})
 	}
 	if version > 1 {
-		w.applied = dfs.TxID(le.Uint64(b[used-12:]))
+		mark.applied = dfs.TxID(le.Uint64(b[used-12:]))
 	}
-	return w, le.Uint64(b[16:]), nil
+	return mark, le.Uint64(b[16:]), nil
 }
 
 // decodeWatermarkFile decodes both records in a watermark file and returns the newest valid one.
@@ -198,19 +213,22 @@ func decodeWatermarkFile(b []byte, wantFingerprint uint64) (*watermark, error) {
 	if len(b) != watermarkSize {
 		return nil, dfs.Errorf(dfs.Corrupt, "it has %d bytes, not %d", len(b), watermarkSize)
 	}
+
 	var best *watermark
-	var newest uint64
+	var bestSeq uint64
 	var errs [2]error
 	for i := range errs {
-		w, seq, err := decodeWatermarkSlot(b[i*watermarkSlotSize:(i+1)*watermarkSlotSize], wantFingerprint)
+		slot := b[i*watermarkSlotSize : (i+1)*watermarkSlotSize]
+		mark, seq, err := decodeWatermarkSlot(slot, wantFingerprint)
 		errs[i] = err
 		if dfs.Is(err, dfs.IncorrectVersion) {
 			return nil, err
 		}
-		if err == nil && (best == nil || seq > newest) {
-			best, newest = &w, seq
+		if err == nil && (best == nil || seq > bestSeq) {
+			best, bestSeq = &mark, seq
 		}
 	}
+
 	if best == nil {
 		return nil, dfs.Errorf(dfs.Corrupt, "neither slot is valid: %v; %v", errs[0], errs[1])
 	}
@@ -219,24 +237,26 @@ func decodeWatermarkFile(b []byte, wantFingerprint uint64) (*watermark, error) {
 
 // readLogWatermarkFile reads the file that records how far a directory's edit log reached. It
 // returns fs.ErrNotExist if there is none, and a dfs.Corrupt error if the file is corrupt.
-func readLogWatermarkFile(fs vfs.FS, dir string, c dfs.ClusterInfo) (*watermark, error) {
+func readLogWatermarkFile(fs vfs.FS, dir string, cluster dfs.ClusterInfo) (*watermark, error) {
 	name := path.Join(dir, watermarkFile)
 	entry, err := fs.Stat(name)
 	if err != nil {
 		return nil, err
 	}
 	if entry.Dir || entry.Size > watermarkSize {
-		return nil, dfs.Errorf(dfs.Corrupt, "journal: %s: it is a directory, or has the invalid size of %d bytes", name, entry.Size)
+		return nil, dfs.Errorf(dfs.Corrupt, "journal: %s: it is a directory, or has the invalid size of %d bytes",
+			name, entry.Size)
 	}
+
 	b, err := vfs.ReadFile(fs, name, watermarkSize)
 	if err != nil {
 		return nil, err
 	}
-	w, err := decodeWatermarkFile(b, clusterFingerprint(c))
+	mark, err := decodeWatermarkFile(b, clusterFingerprint(cluster))
 	if err != nil {
 		return nil, fmt.Errorf("journal: %s: %w", name, err)
 	}
-	return w, nil
+	return mark, nil
 }
 
 // createLogWatermarkFile atomically creates a directory's watermark file with the given content.
