@@ -182,7 +182,7 @@ func (w *logWriter) raiseIDFloors(floors Floors) error {
 		return err
 	}
 
-	w.s.durable.setIDFloors(floors)
+	w.s.durable.raiseIDFloors(floors)
 	return nil
 }
 

@@ -167,7 +167,7 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	log.mark.applied = recovered.raft.committedTxID(recovered)
 
 	s.durable.txid.Store(uint64(recovered.last))
-	s.durable.setIDFloors(log.mark.floors)
+	s.durable.raiseIDFloors(log.mark.floors)
 	s.checkpoints.lastImageTxID.Store(uint64(recovered.image.TxID))
 	s.stats.recordRecovery(recovered, log.first)
 

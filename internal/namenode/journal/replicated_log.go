@@ -417,7 +417,7 @@ func (r *ReplicatedLog) applyIDFloors(data []byte) {
 
 	le := binary.LittleEndian
 	floors := Floors{BlockID: le.Uint64(data), GenStamp: le.Uint64(data[8:])}
-	r.durable.setIDFloors(r.durable.idFloors().fieldwiseMax(floors))
+	r.durable.raiseIDFloors(floors)
 	r.queue.runOnCommitter(func() {
 		if err := r.log.raiseIDFloors(floors); err != nil {
 			r.stopWithFatalError(err)

@@ -822,3 +822,25 @@ func TestEntryIsNotDurableUntilTheSlowestDirHasSynced(t *testing.T) {
 		})
 	}
 }
+
+// The log writer saves applied floors one by one, and may lag behind. Saving the earlier floors must
+// not hide the later ones from a peer that becomes the leader.
+func TestAppliedIDFloorsNeverDecrease(t *testing.T) {
+	r, at := bootstrapReplicatedLog(t, newFormattedFS(t, "/a"), newListMachine(), "/a")
+	low, high := Floors{BlockID: 7, GenStamp: 9}, Floors{BlockID: 70, GenStamp: 90}
+	first := newControlEntry(at+1, 1, KindFloors, string(EncodeIDFloors(low)))
+	second := newControlEntry(at+2, 1, KindFloors, string(EncodeIDFloors(high)))
+	require.NoError(t, r.Append(first, second))
+
+	resume := make(chan struct{})
+	between := make(chan Floors, 1)
+	r.queue.runOnCommitter(func() { <-resume })
+	r.Apply(first)
+	r.queue.runOnCommitter(func() { between <- r.Floors() })
+	r.Apply(second)
+	close(resume)
+
+	got := <-between
+	require.NoError(t, r.Close())
+	require.Equal(t, high, got)
+}

@@ -50,10 +50,12 @@ type durableState struct {
 	floors Floors
 }
 
-func (s *durableState) setIDFloors(f Floors) {
+// raiseIDFloors publishes f, but never lowers a floor: a Raft peer publishes floors when it applies
+// them, and its log writer may still be saving earlier ones.
+func (s *durableState) raiseIDFloors(f Floors) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.floors = f
+	s.floors = s.floors.fieldwiseMax(f)
 }
 
 func (s *durableState) idFloors() Floors {
