@@ -420,3 +420,15 @@ func TestReconstructionCommandSelectsBlockIndex(t *testing.T) {
 	require.Zero(t, f.sync.Targets[0])
 	require.Equal(t, "u", f.sync.Targets[1].Node.UUID)
 }
+
+func TestRefusedDataNodeStaysUnregistered(t *testing.T) {
+	f := &fakeNameNode{err: dfs.Errorf(dfs.IncorrectVersion, "another cluster")}
+	call := serveFakeNameNode(t, f)
+	registration := &hdfspb.RegisterDatanode{Registration: newDatanodeRegistration("u")}
+	require.Error(t, call("registerDatanode", registration, &hdfspb.RegisterDatanode{}))
+
+	var resp hdfspb.BlockReportResponse
+	require.NoError(t, call("blockReport", newBlockReportRequest("u", "DS-1"), &resp))
+	require.Equal(t, hdfspb.DatanodeCommand_REGISTER, resp.GetCmd().GetCmdType())
+	require.Len(t, f.registered, 1, "the block report registers nothing")
+}

@@ -72,6 +72,9 @@ type nodeState struct {
 	version  string
 	storages []dfs.StorageReport // the DataNode's storages, in the order first reported
 
+	// isRegistered is true once the NameNode has accepted a registration, which sets id and version.
+	isRegistered atomic.Bool
+
 	// blockKey is the ID of the current block token key, as last sent to the DataNode.
 	blockKey atomic.Int32
 }
@@ -115,6 +118,7 @@ func (s *server) handleRegister(c *hadooprpc.Call, r *hdfspb.RegisterDatanode) (
 	}
 
 	node.id, node.version = reply.Node, reg.GetSoftwareVersion()
+	node.isRegistered.Store(true)
 	node.blockKey.Store(0) // resend the block token keys with the next heartbeat response
 	return &hdfspb.RegisterDatanode{Registration: &hdfspb.DatanodeRegistration{
 		DatanodeID:      hdfsconv.DatanodeIDToProto(&node.id),
@@ -136,12 +140,12 @@ func (s *server) getOrCreateDataNodeState(uuid string) *nodeState {
 	return node
 }
 
-// lookupRegisteredDataNode returns a DataNode's record, or dfs.UnregisteredDataNode if there is
-// none.
+// lookupRegisteredDataNode returns a DataNode's record, or dfs.UnregisteredDataNode if the
+// NameNode has never accepted its registration.
 func (s *server) lookupRegisteredDataNode(uuid string) (*nodeState, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if node := s.nodes[uuid]; node != nil {
+	if node := s.nodes[uuid]; node != nil && node.isRegistered.Load() {
 		return node, nil
 	}
 	return nil, dfs.Errorf(dfs.UnregisteredDataNode, "Data node %s has not registered", uuid)
