@@ -27,7 +27,7 @@ func (w *webHDFSFileSystem) diskUsage(ctx context.Context, _ string) (dfs.FsStat
 func (w *webHDFSFileSystem) checksum(ctx context.Context, path string) (string, []byte, error) {
 	var sum struct {
 		Algorithm, Bytes string
-		Length           int
+		Length           uint
 	}
 	if err := w.c.Call(ctx, "GET", path, "GETFILECHECKSUM", nil, "FileChecksum", &sum); err != nil {
 		return "", nil, err
@@ -35,7 +35,7 @@ func (w *webHDFSFileSystem) checksum(ctx context.Context, path string) (string, 
 	value, err := hex.DecodeString(sum.Bytes)
 
 	// WebHDFS pads the checksum with zeros; strip them.
-	return sum.Algorithm, value[:min(sum.Length, len(value))], err
+	return sum.Algorithm, value[:min(sum.Length, uint(len(value)))], err
 }
 
 func (w *webHDFSFileSystem) setReplication(ctx context.Context, path string, replication uint16) (bool, error) {
