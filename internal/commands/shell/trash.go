@@ -64,7 +64,10 @@ func (sh *shell) moveToTrash(ctx context.Context, item *pathItem) (bool, error) 
 			dir, target = avoidTrashPathConflict(ctx, item.fs, dir, target)
 			continue
 		}
-		if err != nil || !made {
+		if err == nil && !made {
+			err = fmt.Errorf("cannot create the directory %s", dir)
+		}
+		if err != nil {
 			return false, fmt.Errorf("Failed to move to trash: %s: %w", item.qualifiedPath(), err)
 		}
 		break

@@ -29,3 +29,14 @@ func TestNegativeChecksumLengthIsRejected(t *testing.T) {
 	require.Equal(t, 1, code)
 	require.Contains(t, errOut, "number -1")
 }
+
+func TestTrashErrorNamesDirectoryThatWasNotCreated(t *testing.T) {
+	file := serveWebHDFSFile(t, map[string]string{
+		"GETSERVERDEFAULTS": `{"FsServerDefaults": {"trashInterval": 1}}`,
+		"GETTRASHROOT":      `{"Path": "/user/alice/.Trash"}`,
+		"MKDIRS":            `{"boolean": false}`,
+	})
+	code, _, errOut := runLocalShell(t, "", "-rm", file)
+	require.Equal(t, 1, code)
+	require.Contains(t, errOut, "cannot create the directory /user/alice/.Trash/Current")
+}
