@@ -119,11 +119,11 @@ func (s *sequenceFileReader) Read(p []byte) (int, error) {
 		}
 		keyText, err := s.keys(key)
 		if err != nil {
-			return 0, err
+			return 0, convertToUnexpectedEOF(err)
 		}
 		valueText, err := s.values(value)
 		if err != nil {
-			return 0, err
+			return 0, convertToUnexpectedEOF(err)
 		}
 		s.line = []byte(keyText + "\t" + valueText + "\n")
 	}
@@ -152,7 +152,7 @@ func (s *sequenceFileReader) nextRecord() (key, value []byte, err error) {
 	}
 	if length == -1 {
 		if err := s.readSyncMarker(); err != nil {
-			return nil, nil, err
+			return nil, nil, convertToUnexpectedEOF(err)
 		}
 		if length, err = s.readInt32(); err != nil {
 			return nil, nil, err
@@ -162,7 +162,7 @@ func (s *sequenceFileReader) nextRecord() (key, value []byte, err error) {
 	keyLength, err := s.readInt32()
 	isValid := length >= 0 && length <= maxSequenceRecord && keyLength >= 0 && keyLength <= length
 	if err != nil || !isValid {
-		return nil, nil, firstNonNilError(err, errMalformedSequenceFile)
+		return nil, nil, firstNonNilError(convertToUnexpectedEOF(err), errMalformedSequenceFile)
 	}
 
 	buf, err := readExactly(s.in, int64(length))
@@ -173,7 +173,7 @@ func (s *sequenceFileReader) nextRecord() (key, value []byte, err error) {
 	if s.codec {
 		value, err = s.decompressBytes(value)
 	}
-	return key, value, err
+	return key, value, convertToUnexpectedEOF(err)
 }
 
 func firstNonNilError(err, other error) error {
@@ -196,7 +196,8 @@ func (s *sequenceFileReader) readSyncMarker() error {
 }
 
 // readCompressedRecordBlock reads one block of a block-compressed SequenceFile: a record count,
-// then the compressed key lengths, keys, value lengths and values.
+// then the compressed key lengths, keys, value lengths and values. If the file ends between these
+// fields, it returns io.EOF, because Hadoop also ignores an incomplete last block.
 func (s *sequenceFileReader) readCompressedRecordBlock() error {
 	escape, err := s.readInt32()
 	if err != nil {

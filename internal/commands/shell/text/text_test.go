@@ -158,3 +158,25 @@ func FuzzSequenceText(f *testing.F) {
 		_, _ = out.ReadFrom(r) // errors are acceptable; only a panic fails the test
 	})
 }
+
+func TestIncompleteSequenceFileRecordFails(t *testing.T) {
+	const (
+		marker = "0123456789abcdef"
+		header = "SEQ\x06\x19org.apache.hadoop.io.Text\x19org.apache.hadoop.io.Text" +
+			"\x00\x00\x00\x00\x00\x00" + marker
+		record = "\x00\x00\x00\x04\x00\x00\x00\x02\x01k\x01v"
+		escape = "\xff\xff\xff\xff"
+	)
+	for tail, want := range map[string]error{
+		"":                                      nil,
+		escape + marker:                         nil,
+		escape:                                  io.ErrUnexpectedEOF,
+		record[:4]:                              io.ErrUnexpectedEOF,
+		"\x00\x00\x00\x02\x00\x00\x00\x00\x01v": io.ErrUnexpectedEOF, // no key
+		"\x00\x00\x00\x02\x00\x00\x00\x02\x01k": io.ErrUnexpectedEOF, // no value
+	} {
+		got, err := decodeToString([]byte(header+record+tail), "f")
+		require.ErrorIs(t, err, want, "%q", tail)
+		require.Equal(t, "k\tv\n", got)
+	}
+}
