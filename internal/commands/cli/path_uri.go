@@ -120,14 +120,11 @@ func CheckNoColon(p string) error {
 func Glob(
 	ctx context.Context, fsys glob.FileSystem, home, pathArg string,
 ) (found []glob.Match, hasWildcard bool, err error) {
-	patterns, err := glob.ExpandBraces(pathArg)
+	patterns := glob.ExpandBraces(pathArg)
 	for _, pattern := range patterns {
-		if err == nil {
-			err = CheckNoColon(pattern)
+		if err := CheckNoColon(pattern); err != nil {
+			return nil, false, err
 		}
-	}
-	if err != nil {
-		return nil, false, err
 	}
 	return glob.Find(ctx, fsys, home, patterns)
 }

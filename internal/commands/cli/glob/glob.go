@@ -244,7 +244,7 @@ func newPatternSyntaxError(problem, glob string) error {
 
 // ExpandBraces expands {a,b} groups that contain a slash into one pattern per choice. Groups within
 // a single component are left for CompileToRegexp.
-func ExpandBraces(pattern string) ([]string, error) {
+func ExpandBraces(pattern string) []string {
 	// Find the first outermost group that contains a slash.
 	openAt := -1
 	closeAt := -1
@@ -269,18 +269,15 @@ func ExpandBraces(pattern string) ([]string, error) {
 		}
 	}
 	if closeAt < 0 {
-		return []string{pattern}, nil
+		return []string{pattern}
 	}
 
 	var patterns []string
 	for _, choice := range splitBraceAlternatives(pattern[openAt+1 : closeAt]) {
-		more, err := ExpandBraces(pattern[:openAt] + choice + pattern[closeAt+1:])
-		if err != nil {
-			return nil, err
-		}
+		more := ExpandBraces(pattern[:openAt] + choice + pattern[closeAt+1:])
 		patterns = append(patterns, more...)
 	}
-	return patterns, nil
+	return patterns
 }
 
 // splitBraceAlternatives splits s at the commas that are not inside nested braces.

@@ -24,8 +24,7 @@ func TestGlobPatternsMatchNames(t *testing.T) {
 		_, err := CompileToRegexp(bad)
 		require.ErrorContains(t, err, "Illegal file pattern", bad)
 	}
-	got, err := ExpandBraces("/x/{a/b,c{d,e/f}}/g")
-	require.NoError(t, err)
+	got := ExpandBraces("/x/{a/b,c{d,e/f}}/g")
 	require.Equal(t, []string{"/x/a/b/g", "/x/cd/g", "/x/ce/f/g"}, got)
 }
 
@@ -40,10 +39,7 @@ func FuzzGlob(f *testing.F) {
 		if len(pattern) > 64 {
 			return
 		}
-		patterns, err := ExpandBraces(pattern)
-		if err != nil {
-			return
-		}
+		patterns := ExpandBraces(pattern)
 		for _, p := range patterns {
 			for part := range strings.SplitSeq(p, "/") {
 				re, err := CompileToRegexp(part)
