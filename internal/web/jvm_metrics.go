@@ -2,6 +2,7 @@ package web
 
 import (
 	"fmt"
+	"math"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -145,7 +146,7 @@ func (jm *JVMMetrics) Beans(values MetricValues, host string) []Bean {
 			"AvailableProcessors", runtime.GOMAXPROCS(0),
 			"OpenFileDescriptorCount", values.SumSeriesInt("process_open_fds"),
 			"MaxFileDescriptorCount", values.SumSeriesInt("process_max_fds"),
-			"ProcessCpuTime", 1e9*float64(values.SumSeriesInt("process_cpu_seconds_total")),
+			"ProcessCpuTime", math.Round(1e9*readProcessCPUSeconds(values)),
 			"CommittedVirtualMemorySize", values.SumSeriesInt("process_virtual_memory_bytes"),
 		)...)},
 	}
@@ -181,7 +182,7 @@ func (jm *JVMMetrics) operatingSystemBeanAttrs(values MetricValues) []Attr {
 		}
 	}
 
-	processLoad, systemLoad := jm.cpuLoad(float64(values.SumSeriesInt("process_cpu_seconds_total")), cpu)
+	processLoad, systemLoad := jm.cpuLoad(readProcessCPUSeconds(values), cpu)
 	return BeanAttrs(
 		"SystemLoadAverage", loadAverage,
 		"TotalPhysicalMemorySize", total,
@@ -194,6 +195,14 @@ func (jm *JVMMetrics) operatingSystemBeanAttrs(values MetricValues) []Attr {
 		"CpuLoad", systemLoad,
 		"ProcessCpuLoad", processLoad,
 	)
+}
+
+// readProcessCPUSeconds returns the CPU time of this process, or 0 if it is unknown.
+func readProcessCPUSeconds(values MetricValues) float64 {
+	if seconds := values.SumSeries("process_cpu_seconds_total"); !math.IsNaN(seconds) {
+		return seconds
+	}
+	return 0
 }
 
 // readRuntimeMetrics returns the values of the named runtime/metrics.

@@ -31,3 +31,18 @@ func TestMetricsHandlerMatchesPromhttp(t *testing.T) {
 		}
 	}
 }
+
+func TestProcessCPUTimeKeepsFractionsOfSeconds(t *testing.T) {
+	cpu := prometheus.NewCounter(prometheus.CounterOpts{Name: "process_cpu_seconds_total", Help: "h"})
+	cpu.Add(1.25)
+	reg := prometheus.NewRegistry()
+	reg.MustRegister(cpu)
+
+	var jvm JVMMetrics
+	var attrs []Attr
+	for _, bean := range jvm.Beans(GatherMetrics(reg), "host") {
+		attrs = append(attrs, bean.Attrs...)
+	}
+	require.Contains(t, attrs, Attr{"ProcessCpuTime", 1.25e9})
+	require.InDelta(t, 1.25, jvm.last.own, 0, "the basis of ProcessCpuLoad")
+}
