@@ -206,10 +206,11 @@ func (r *restorer) restoreFile(ctx context.Context, entry *manifestEntry, dest s
 
 	// Use a predictable temporary name, so that a retry overwrites any partial file.
 	temp := path.Join(path.Dir(dest), fmt.Sprintf(".restoring.%x", sha256.Sum256([]byte(dest)))[:30])
-	if err = r.restoreFileContents(ctx, entry, temp); err == nil {
-		if err := r.restoreAttributes(ctx, entry, temp); err != nil {
-			return err
-		}
+	err = r.restoreFileContents(ctx, entry, temp)
+	if err == nil {
+		err = r.restoreAttributes(ctx, entry, temp)
+	}
+	if err == nil {
 		err = checkRestoredFileDecryptable(ctx, r.c, entry, temp)
 	}
 	if err != nil {

@@ -58,3 +58,22 @@ func TestInterruptedRestoreKeepsDirectoryPrivate(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, dfs.Mode(0o755), parent.Mode)
 }
+
+func TestFailureToRestoreOwnerLeavesNoTemporaryFile(t *testing.T) {
+	c := newTestCluster(t)
+	c.writeFile(t, "/data/f", "text")
+	c.mustRunBackup(t, "create", c.dir)
+	require.NoError(t, c.c.Mkdirs(t.Context(), "/bob", client.MkdirsOptions{}))
+	require.NoError(t, c.c.SetOwner(t.Context(), "/bob", "bob", ""))
+
+	// Only the superuser may give a file to another user.
+	var out bytes.Buffer
+	env := &cli.Env{Stdout: new(bytes.Buffer), Stderr: &out, User: "bob", Dir: "/"}
+	args := []string{"-fs", c.URI(), "restore", "--path", "/data", "--to", "/bob/data", c.dir}
+	require.NotZero(t, Run(t.Context(), env, args))
+	require.Contains(t, out.String(), "/data/f")
+
+	left, err := c.c.List(t.Context(), "/bob/data")
+	require.NoError(t, err)
+	require.Empty(t, left)
+}
