@@ -153,7 +153,8 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 	hasUnfinished := err == nil && json.Unmarshal(text, &b.meta) == nil
 	isSameView := b.meta.ReadOnlyPath == b.request.ReadOnlyPath ||
 		b.meta.RestorePoint != "" && b.request.ReadOnlyPath == ""
-	if hasUnfinished && b.meta.Path == b.request.Path && isSameView {
+	isSameSource := hasUnfinished && b.meta.Path == b.request.Path && isSameView
+	if isSameSource {
 		b.tree = b.meta.openSourceTree(b.c)
 		_, err := b.c.Stat(ctx, b.tree.root)
 		if err == nil {
@@ -166,8 +167,13 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 
 	// There is nothing to resume. Remove what an earlier run may have left.
 	b.deleteLeftoverRestorePoints(ctx)
-	if text != nil {
+	switch {
+	case isSameSource:
 		b.logf("the snapshot of the interrupted backup no longer exists: starting a new backup")
+	case hasUnfinished:
+		b.logf("the interrupted backup is of another path or snapshot: starting a new backup")
+	case text != nil:
+		b.logf("the metadata of the interrupted backup is corrupt: starting a new backup")
 	}
 	if err := b.s.remove(ctx, unfinishedDir); err != nil {
 		return err

@@ -117,3 +117,18 @@ func TestWalkResumesAfterTopDirectory(t *testing.T) {
 	}))
 	require.Equal(t, []string{"/data/first"}, visited)
 }
+
+func TestBackupOfAnotherPathSaysWhyItDoesNotResume(t *testing.T) {
+	c := newTestCluster(t)
+	c.writeFile(t, "/data/f", "1")
+	c.writeFile(t, "/other/f", "2")
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	s := interruptingStore{&localStore{vfs.OS(), filepath.ToSlash(c.dir)}, interrupt}
+	b := newBackupCreator(c.Client(), s, backupMetadata{Path: "/data"}, 100, 1<<20)
+	require.ErrorIs(t, b.run(ctx), context.Canceled)
+
+	code, _, errOut := c.runBackup(t, "create", "--path", "/other", c.dir)
+	require.Zero(t, code, errOut)
+	require.Contains(t, errOut, "the interrupted backup is of another path or snapshot")
+}
