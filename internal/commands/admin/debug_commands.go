@@ -394,13 +394,13 @@ func pollLeaseRecovery(
 	path := ""
 	a, err := openAdminSession(e, pathArg)
 	if err == nil {
+		defer a.close()
 		path, err = a.resolvePath(pathArg)
 	}
 	if err != nil {
 		e.PrintError("recoverLease", err)
 		return cli.ExitFailed
 	}
-	defer a.close()
 
 	for try := 1; ; try++ {
 		closed, err := request(a, path)
