@@ -242,7 +242,7 @@ func (a *adminSession) printDatanodeReport(node *dfs.DataNodeInfo) {
 
 // formatJavaDate formats a Unix time in milliseconds like Java's Date.toString.
 func (a *adminSession) formatJavaDate(ms int64) string {
-	return time.UnixMilli(ms).In(a.zone).Format("Mon Jan 02 15:04:05 MST 2006")
+	return time.UnixMilli(ms).In(a.zone).Format(javaDateLayout)
 }
 
 // formatBytes formats a byte count with a binary unit and two decimals.
