@@ -1,6 +1,7 @@
 package redundancy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,12 +70,7 @@ func (bc *benchCluster) measureCorruptionRepair(ctx context.Context, res *result
 		return err
 	}
 
-	// A scrub does not report completion, so poll until the corrupted bytes are repaired.
-	left := 0
-	err = bc.waitFor(ctx, "the corruption to be repaired", func() (bool, string) {
-		left, err = bc.countStillCorruptBytes(corrupted)
-		return err != nil || left == 0 || bc.scheme == result.None, fmt.Sprintf("%d are left", left)
-	})
+	left, err := bc.waitForCorruptionRepair(ctx, corrupted)
 	var unsettled *unsettledError
 	if err != nil && !errors.As(err, &unsettled) {
 		return err
@@ -88,6 +84,19 @@ func (bc *benchCluster) measureCorruptionRepair(ctx context.Context, res *result
 	res.Note = fmt.Sprintf("%d of %d corrupt locations repaired by reads and a scrub",
 		len(corrupted)-left, len(corrupted))
 	return nil
+}
+
+// waitForCorruptionRepair polls the corrupted bytes until they are repaired, because a scrub does
+// not report completion. It returns how many are left.
+func (bc *benchCluster) waitForCorruptionRepair(
+	ctx context.Context, corrupted []corruptByte,
+) (left int, err error) {
+	var readErr error
+	err = bc.waitFor(ctx, "the corruption to be repaired", func() (bool, string) {
+		left, readErr = bc.countStillCorruptBytes(corrupted)
+		return readErr != nil || left == 0 || bc.scheme == result.None, fmt.Sprintf("%d are left", left)
+	})
+	return left, cmp.Or(readErr, err)
 }
 
 // countStillCorruptBytes returns how many corrupted bytes have been neither restored nor deleted.
