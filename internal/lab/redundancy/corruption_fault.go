@@ -15,7 +15,6 @@ import (
 
 // corruptByte is a byte on disk that was inverted without the DataNode's knowledge.
 type corruptByte struct {
-	m        *machine
 	name     string
 	size     int64
 	off      int64
@@ -37,7 +36,7 @@ func (bc *benchCluster) measureCorruptionRepair(ctx context.Context, res *result
 		return nil
 	}
 
-	corrupted, err := bc.corruptFilesOnDisk(node, node.disks[diskIndex], dist, 8)
+	corrupted, err := bc.corruptFilesOnDisk(node.disks[diskIndex], dist, 8)
 	if err != nil {
 		return err
 	}
@@ -167,7 +166,6 @@ func (bc *benchCluster) findDiskWithMostData(
 // corruptFilesOnDisk inverts one byte in each of up to maxFiles files on a disk, data blocks before
 // parity.
 func (bc *benchCluster) corruptFilesOnDisk(
-	m *machine,
 	disk *diskSlot,
 	dist dataDistribution,
 	maxFiles int,
@@ -176,7 +174,7 @@ func (bc *benchCluster) corruptFilesOnDisk(
 	var spots []corruptByte
 	err := walkFiles(bc.cfg.FS, disk.dir, func(name string, size int64) {
 		if bc.isDataOrParityFile(name) && size > 0 {
-			spots = append(spots, corruptByte{m: m, name: name, size: size, off: rng.Int64N(size)})
+			spots = append(spots, corruptByte{name: name, size: size, off: rng.Int64N(size)})
 		}
 	})
 	if err != nil {
