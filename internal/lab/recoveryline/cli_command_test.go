@@ -122,3 +122,15 @@ func TestCoordinatedCheckpointsCoverWholeLargeTrace(t *testing.T) {
 	rounds := b.t.simulateCoordinatedCheckpoints().Trace.checkpoints[0]
 	require.Greater(t, rounds[len(rounds)-1], 1500)
 }
+
+func TestCutCountDoesNotOverflow(t *testing.T) {
+	var trace strings.Builder
+	for process := range 200 {
+		trace.WriteString(strings.Repeat(fmt.Sprintf("P%d checkpoint\n", process), 40))
+	}
+
+	code, _, errOut := runCommand(t, trace.String(), "--json", "-")
+	require.Zero(t, code, errOut)
+	_, out, _ := runCommand(t, trace.String(), "-")
+	require.Contains(t, out, "Over 1e308 combinations")
+}

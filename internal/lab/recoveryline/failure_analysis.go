@@ -2,6 +2,7 @@ package recoveryline
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 )
@@ -16,7 +17,7 @@ type Analysis struct {
 	Messages  int              `json:"messages"`
 	Failures  []Failure        `json:"failures"`
 	Cuts      []CutResult      `json:"cuts,omitempty"` // all combinations; nil if more than maxCuts
-	CutCount  float64          `json:"cutCount"`
+	CutCount  float64          `json:"cutCount"`       // at most math.MaxFloat64
 	Protocols []ProtocolResult `json:"protocols"`
 	trace     *Trace
 	lines     []*Line
@@ -139,7 +140,7 @@ func (a *Analysis) checkCutsForConsistency() {
 	saved := a.trace.checkpoints
 	a.CutCount = 1
 	for _, s := range saved {
-		a.CutCount *= float64(len(s))
+		a.CutCount = min(a.CutCount*float64(len(s)), math.MaxFloat64) // JSON has no infinity
 	}
 	if a.CutCount > maxCuts {
 		return

@@ -3,6 +3,7 @@ package recoveryline
 import (
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"text/tabwriter"
 
@@ -97,6 +98,10 @@ func (f *Failure) describeLostWork(totalEvents int) string {
 }
 
 func (a *Analysis) writeCutConsistencyReport(out *strings.Builder) {
+	if a.CutCount == math.MaxFloat64 {
+		out.WriteString("\nOver 1e308 combinations of checkpoints are too many to list.\n")
+		return
+	}
 	if a.Cuts == nil {
 		fmt.Fprintf(out, "\n%.0f combinations of checkpoints are too many to list.\n", a.CutCount)
 		return
