@@ -2,6 +2,7 @@ package hdfsconv
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -38,6 +39,7 @@ func (r *ListingResponse) UnmarshalVT(b []byte) error {
 	})
 	if err != nil {
 		r.Entries = r.Entries[:before]
+		maps.DeleteFunc(r.Blocks, func(i int, _ *dfs.LocatedBlocks) bool { return i >= before })
 	}
 	return err
 }

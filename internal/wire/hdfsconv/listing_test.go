@@ -52,9 +52,11 @@ func TestListingResponseMatchesGeneratedCode(t *testing.T) {
 		require.Error(t, got.UnmarshalVT(whole[:n]))
 	}
 	require.Error(t, got.UnmarshalVT([]byte{0x0a, 2, 0x0a, 0}), "an entry without required fields")
+	require.Error(t, got.UnmarshalVT(append(whole, 0x0a)), "a truncated field after valid entries")
 	require.NoError(t, got.UnmarshalVT(nil))
 	require.False(t, got.Exists)
 	require.Equal(t, want.Entries, got.Entries)
+	require.Equal(t, want.Blocks, got.Blocks)
 }
 
 func BenchmarkDecodeListing(b *testing.B) {
