@@ -3,6 +3,6 @@
 // in each.
 //
 // Functions ending in FromProto convert a message to a dfs type, and those ending in ToProto
-// convert the other way. Messages share no memory with the arguments, and have every field that
+// convert the other way. Messages may share memory with the arguments. They have every field that
 // HDFS requires, even if it is zero.
 package hdfsconv
