@@ -73,10 +73,15 @@ func (d *fileDumper) dumpBlockMeta() error {
 
 // verifyBlockFile checks the block file next to a meta file against the checksums.
 func (d *fileDumper) verifyBlockFile(sums []byte, chunkSize int, table *crc32.Table) (string, error) {
+	const noBlockFile = "no block file next to it to compare with"
 	name, _, found := strings.Cut(strings.TrimPrefix(d.name, "blk_"), "_")
+	if !found {
+		return noBlockFile, nil
+	}
+
 	file, err := os.Open(filepath.Join(d.dir, "blk_"+name))
-	if !found || errors.Is(err, os.ErrNotExist) {
-		return "no block file next to it to compare with", nil
+	if errors.Is(err, os.ErrNotExist) {
+		return noBlockFile, nil
 	}
 	if err != nil {
 		return "", err
