@@ -70,10 +70,6 @@ var Bindings = config.BindReplacePolicy(webHDFSWriteConfig, site.Bindings{
 			func(c *namenode.Config) *dfs.ChecksumType { return &c.Files.Defaults.ChecksumType }),
 	},
 	"dfs.client-write-packet-size": {
-		site.BindFunc(func(c *namenode.Config, v int) error {
-			c.Files.Defaults.WritePacketSize = uint32(max(v, 1))
-			return nil
-		}),
 		site.BindWithZeroSubstitute(1,
 			func(c *namenode.Config) *uint32 { return &c.Files.Defaults.WritePacketSize }),
 	},
