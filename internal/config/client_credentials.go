@@ -147,7 +147,8 @@ func (c *Conf) ClientConfigWithLogin(login *kerberos.Login) (cfg client.Config, 
 		return cfg, err
 	}
 	cfg.Security.Login = (*client.Login)(login)
-	return cfg, ClientBindings.Fill(c.Conf, &cfg)
+	err = ClientBindings.Fill(c.Conf, &cfg)
+	return cfg, err
 }
 
 // RPCCredentials returns a client's credentials for direct RPCs to one NameNode, or to a DataNode

@@ -62,7 +62,8 @@ func (c *Conf) HTTPAuthOptions(serverKeys HTTPAuthKeys, keytab string) (opts sig
 	if err != nil {
 		return opts, fmt.Errorf("hadoop.http.authentication.signature.secret.file: %w", err)
 	}
-	return opts, c.configureSPNEGO(&opts, krb5, serverKeys, keytab)
+	err = c.configureSPNEGO(&opts, krb5, serverKeys, keytab)
+	return opts, err
 }
 
 // configureSPNEGO loads the Kerberos keys of the HTTP principal. If neither that principal nor its

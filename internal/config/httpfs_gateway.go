@@ -65,7 +65,8 @@ func (c *Conf) HTTPFSGatewayConfig(authority, addr string, forceHTTPS bool) (cfg
 	if cfg.Client, err = c.ClientConfig(authority); err != nil || !c.KerberosEnabled() {
 		return cfg, err
 	}
-	return cfg, c.enableHTTPFSKerberos(&cfg)
+	err = c.enableHTTPFSKerberos(&cfg)
+	return cfg, err
 }
 
 // httpfsListenAddress returns the gateway's configured address. Its default host is that of the

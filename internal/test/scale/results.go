@@ -64,7 +64,8 @@ func loadResults() (all []*result, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return all, json.Unmarshal(data, &all)
+	err = json.Unmarshal(data, &all)
+	return all, err
 }
 
 // recordResult replaces the stored result for r's number of DataNodes, and regenerates the docs.
