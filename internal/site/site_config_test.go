@@ -196,8 +196,12 @@ func TestXIncludeLoadsOtherFiles(t *testing.T) {
 	y, _ := c.Lookup("y")
 	require.Equal(t, []string{"included", "fallback"}, []string{x, y})
 
-	files["/c/core-site.xml"] = `<configuration><include href="gone.xml"/></configuration>`
+	files["/c/more.xml"] = `<configuration><include href="nested.xml"/></configuration>`
 	_, err := loadFiles(files)
+	require.ErrorContains(t, err, "/c/nested.xml", "the fallback is only for a missing more.xml")
+
+	files["/c/core-site.xml"] = `<configuration><include href="gone.xml"/></configuration>`
+	_, err = loadFiles(files)
 	require.ErrorIs(t, err, fs.ErrNotExist)
 	require.ErrorContains(t, err, "/c/gone.xml")
 	files["/c/core-site.xml"] = `<configuration><include href="core-site.xml"/></configuration>`

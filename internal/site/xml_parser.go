@@ -258,7 +258,9 @@ func (d *document) parseXInclude(start *xml.StartElement) error {
 		return fmt.Errorf("more than %d included files or %d levels of them", maxIncludes, maxIncludeDepth)
 	}
 	props, includeErr := d.parser.parseSiteXML(href, d.nesting+1)
-	if includeErr != nil && !errors.Is(includeErr, fs.ErrNotExist) {
+	var nested *includeError // FILE exists, but one of its own includes failed
+	isMissing := errors.Is(includeErr, fs.ErrNotExist) && !errors.As(includeErr, &nested)
+	if includeErr != nil && !isMissing {
 		return &includeError{includeErr}
 	}
 	d.props = append(d.props, props...)
