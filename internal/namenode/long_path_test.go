@@ -43,6 +43,8 @@ func TestCallsOnVeryLongPathsAreLimitedPerUser(t *testing.T) {
 				_, err = resolve("alice", path)
 				requireErrorKind(t, err, dfs.Retriable, "calls in progress")
 			}
+			err = r.Rename2(ctx, asUser("alice"), "/a/f", byID+"/f", protocol.RenameOptions{})
+			requireErrorKind(t, err, dfs.Retriable, "calls in progress")
 			_, err = resolve("alice", "/a"+half)
 			require.NoError(t, err)
 			_, err = resolve("bob", byID)

@@ -175,6 +175,15 @@ func (r *request) resolvePathComponentsLocked(walk *namespace.ResolvedPath, name
 		}
 	}
 
+	// The destination of a rename may still begin with an inode ID, which ResolvePath expands.
+	if len(names) > 2 && names[0] == reservedName && names[1] == ".inodes" {
+		if id, err := strconv.ParseUint(names[2], 10, 64); err == nil {
+			if err := r.admitPathOfInodeLocked(dfs.InodeID(id)); err != nil {
+				return err
+			}
+		}
+	}
+
 	err := r.n.ns.ResolvePath(walk, names)
 	if err == nil && r.mutating && walk.IsInSnapshot() {
 		return errReadOnlySnapshot
