@@ -27,7 +27,7 @@ type BlockChecksum struct {
 // to skip identical files.
 func (s *Store) MD5(ctx context.Context, b dfs.Block, length int64) (BlockChecksum, error) {
 	hash := md5.New()
-	result, _, err := s.forEachChecksumBatch(ctx, b, length, func(_ *Reader, sums []byte) { hash.Write(sums) })
+	result, err := s.forEachChecksumBatch(ctx, b, length, func(_ *Reader, sums []byte) { hash.Write(sums) })
 	result.Sum = hash.Sum(nil)
 	return result, err
 }
@@ -42,7 +42,7 @@ func (s *Store) CompositeCRC(
 	var stripes *raid.CRCComposer
 	var offset int64
 	isMisaligned := false
-	result, _, err := s.forEachChecksumBatch(ctx, b, length, func(r *Reader, sums []byte) {
+	result, err := s.forEachChecksumBatch(ctx, b, length, func(r *Reader, sums []byte) {
 		if stripes == nil {
 			stripes = r.sum.crcPolynomial().NewCRCComposer(r.sum.chunk, stripeLength)
 			isMisaligned = stripeLength > 0 && stripeLength%r.sum.chunk != 0
@@ -68,18 +68,18 @@ func (s *Store) CompositeCRC(
 // forEachChecksumBatch calls add with the chunk checksums of the first length bytes, in order.
 func (s *Store) forEachChecksumBatch(
 	ctx context.Context, b dfs.Block, length int64, add func(r *Reader, sums []byte),
-) (BlockChecksum, int64, error) {
+) (BlockChecksum, error) {
 	if length < 0 {
 		info, ok := s.findReplica(b.ID)
 		if !ok {
-			return BlockChecksum{}, 0, replicaNotFoundError(b)
+			return BlockChecksum{}, replicaNotFoundError(b)
 		}
 		length = info.Visible
 	}
 
 	r, err := s.openReader(ctx, ReadOptions{Block: b, Length: length, bypassCache: true}, true)
 	if err != nil {
-		return BlockChecksum{}, 0, err
+		return BlockChecksum{}, err
 	}
 	defer r.Close()
 
@@ -88,16 +88,16 @@ func (s *Store) forEachChecksumBatch(
 	buf := make([]byte, min(chunks, checksumBatchSize)*checksumSize)
 	for firstChunk := int64(0); firstChunk < chunks; {
 		if err := ctx.Err(); err != nil {
-			return result, length, &dfs.Error{Kind: dfs.Canceled, Op: "checksum", Err: err}
+			return result, &dfs.Error{Kind: dfs.Canceled, Op: "checksum", Err: err}
 		}
 
 		part := buf[:min(chunks-firstChunk, checksumBatchSize)*checksumSize]
 		if err := r.readChecksums(part, firstChunk); err != nil {
-			return result, length, err
+			return result, err
 		}
 		add(r, part)
 		firstChunk += int64(len(part)) / checksumSize
 	}
 
-	return result, length, nil
+	return result, nil
 }
