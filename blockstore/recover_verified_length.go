@@ -162,7 +162,7 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 // candidate checksum, and that candidate's index. It tries every length, but runs for only one
 // chunk per replica.
 //
-// A chunk is at most 1 MiB and usually 512 bytes. With 512 lengths, the chance of a false match is
+// A chunk is at most 8 MiB and usually 512 bytes. With 512 lengths, the chance of a false match is
 // one in 8 million.
 func longestPrefixMatchingChecksum(
 	sum chunkChecksummer, chunk []byte, candidates []uint32,
