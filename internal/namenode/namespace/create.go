@@ -1,6 +1,7 @@
 package namespace
 
 import (
+	"cmp"
 	"strings"
 	"unicode/utf8"
 
@@ -208,10 +209,7 @@ func (s *State) validateCreateOp(edit *op.Create) (createPlan, error) {
 
 	exists := plan.last != 0
 	if len(edit.Names) == 0 || (exists && s.tree.InodeAt(plan.last).IsDir()) {
-		path := s.tree.FullPathOfDescendant(plan.dir, edit.Names...)
-		if len(edit.Names) == 0 {
-			path = s.tree.FullPath(plan.dir)
-		}
+		path := s.tree.FullPath(cmp.Or(plan.last, plan.dir))
 		return plan, &dfs.Error{
 			Kind: dfs.AlreadyExists,
 			Path: path,
