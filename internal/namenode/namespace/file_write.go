@@ -22,12 +22,12 @@ import (
 // names.
 
 // checkLease returns an error unless holder may write the file. An empty holder matches any client.
-// path is used only in messages. Errors are of kind dfs.NotFound or dfs.LeaseExpired, with exactly
-// Hadoop's text because programs compare it.
-func (s *State) checkLease(path string, file dfs.InodeID, holder string) error {
+// Errors are of kind dfs.NotFound or dfs.LeaseExpired, with exactly Hadoop's text because programs
+// compare it.
+func (s *State) checkLease(file dfs.InodeID, holder string) error {
 	slot := s.tree.LookupLiveInode(file)
 	if slot == 0 {
-		return s.leaseError(dfs.NotFound, "File does not exist: ", path, file, holder)
+		return s.leaseError(dfs.NotFound, "File does not exist: ", "", file, holder)
 	}
 
 	node := s.tree.InodeAt(slot)
@@ -36,9 +36,7 @@ func (s *State) checkLease(path string, file dfs.InodeID, holder string) error {
 		return nil
 	}
 
-	if path == "" {
-		path = s.ShortPath(file)
-	}
+	path := s.ShortPath(file)
 	switch {
 	case !node.IsFile():
 		return s.leaseError(dfs.LeaseExpired, "INode is not a regular file: ", path, file, holder)
@@ -65,7 +63,7 @@ func (s *State) leaseError(kind dfs.Kind, msgPrefix, path string, file dfs.Inode
 // before permHash, because clients expect a lease error if the file was deleted or has a new
 // writer.
 func (s *State) resolveWritableFile(file dfs.InodeID, holder string, permHash uint64) (uint32, error) {
-	if err := s.checkLease("", file, holder); err != nil {
+	if err := s.checkLease(file, holder); err != nil {
 		return 0, err
 	}
 	return s.resolveIfStillAuthorized(file, permHash)
@@ -377,7 +375,7 @@ func (s *State) validateCloseOp(edit *op.Close) (file uint32, isRetry bool, err 
 		}
 	}
 
-	if err := s.checkLease("", edit.File, edit.Holder); err != nil {
+	if err := s.checkLease(edit.File, edit.Holder); err != nil {
 		slot := s.tree.LookupLiveInode(edit.File)
 		if slot == 0 || !s.tree.InodeAt(slot).IsFile() || s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
 			return 0, false, err

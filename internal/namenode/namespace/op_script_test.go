@@ -286,7 +286,7 @@ func (s *scriptRunner) runQueryCommand(args []string) string {
 	case "lease":
 		return fmt.Sprintln(s.s.AppendLeasedFiles(nil, args[1]), s.s.leaseHolders())
 	case "writable":
-		if err := s.s.checkLease(args[1], s.inodeID(args[1]), args[2]); err != nil {
+		if err := s.s.checkLease(s.inodeID(args[1]), args[2]); err != nil {
 			return formatError(err)
 		}
 		return "ok\n"
