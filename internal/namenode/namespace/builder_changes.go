@@ -91,7 +91,7 @@ func (b *Builder) Move(id, dir uint64, name string, time int64) error {
 	case b.Type(dir) != dfs.TypeDirectory || tree.IsAncestorOrSelf(plan.src, plan.dir):
 		return errors.New("the destination's parent is a file, or lies below the source")
 	case plan.dst != 0:
-		if err := b.s.checkRenameOverwrite(plan, edit.Overwrite && !edit.Legacy); err != nil {
+		if err := b.s.checkRenameOverwrite(plan, edit.Overwrite); err != nil {
 			return err
 		}
 		if err := b.s.history.checkNoSnapshotsBelow(plan.dst); err != nil {
