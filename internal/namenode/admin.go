@@ -195,6 +195,7 @@ func (n *NameNode) OpenFiles(
 		blocking = n.findFilesDelayingDecommissionLocked()
 	}
 	subtree := n.lookupSubtreeLocked(path)
+	r.addAuditEntry(nil, "listOpenFiles", path, "", nil)
 
 	for {
 		page := n.ns.ListOpenFiles(after, openFilesPageSize)
@@ -215,7 +216,6 @@ func (n *NameNode) OpenFiles(
 		}
 
 		if len(page) < openFilesPageSize {
-			r.addAuditEntry(nil, "listOpenFiles", path, "", nil)
 			return files, false, nil
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -341,6 +342,20 @@ func TestOperationsAreAudited(t *testing.T) {
 		require.Contains(t, text, want)
 	}
 	require.Equal(t, strings.Count(text, "\n"), strings.Count(text, " INFO FSNamesystem.audit: allowed="))
+}
+
+func TestPartialListOfOpenFilesIsAudited(t *testing.T) {
+	var out bytes.Buffer
+	r := newTestCluster(t, 0, func(c *Config) { c.Audit = &out })
+	for i := range openFilesPageSize + 1 {
+		r.createFile("root", "/f"+strconv.Itoa(i), "w")
+	}
+
+	_, more, err := r.OpenFiles(asUser("root"), 0, "/", false)
+	require.NoError(t, err)
+	require.True(t, more)
+	r.stop()
+	require.Equal(t, 1, strings.Count(out.String(), "cmd=listOpenFiles"))
 }
 
 // After the journal has failed, the NameNode reports neither success nor failure for an edit, and
