@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"path"
 	"slices"
@@ -259,8 +260,8 @@ func (c *Config) Validate() error {
 		"striped read":     c.Striped.ReadTimeout,
 		"striped checksum": c.Striped.ChecksumTimeout,
 	}
-	for name, d := range timeouts {
-		if d < 0 {
+	for _, name := range slices.Sorted(maps.Keys(timeouts)) {
+		if d := timeouts[name]; d < 0 {
 			reject("%s timeout is negative: %v", name, d)
 		}
 	}
@@ -279,8 +280,8 @@ func (c *Config) Validate() error {
 		"reconstruction read bandwidth":  c.Striped.ReadBandwidth,
 		"reconstruction write bandwidth": c.Striped.WriteBandwidth,
 	}
-	for name, n := range limits {
-		if n < 0 {
+	for _, name := range slices.Sorted(maps.Keys(limits)) {
+		if n := limits[name]; n < 0 {
 			reject("%s: %d is negative", name, n)
 		}
 	}

@@ -430,6 +430,14 @@ func TestValidateReportsAllConfigErrors(t *testing.T) {
 	}
 }
 
+func TestValidateReportsErrorsInFixedOrder(t *testing.T) {
+	cfg := Config{Timeouts: Timeouts{Read: -1, Write: -1, Dial: -1}, Limits: Limits{Streams: -1, Rebuilds: -1}}
+	first := cfg.Validate()
+	for range 20 {
+		require.EqualError(t, cfg.Validate(), first.Error())
+	}
+}
+
 // Close returns promptly even if no NameNode was ever reached.
 func TestCloseReturnsWhenNameNodeIsUnreachable(t *testing.T) {
 	dn, err := Start(context.Background(), newTestDataNodeConfig(vfs.NewMem(), "127.0.0.1:1"))
