@@ -247,6 +247,7 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 	fail := func(err error) *datatransfer.Response {
 		if p.down != nil {
 			p.dn.tasks.closeConn(p.down.Net)
+			p.down.ReleaseBuffer()
 			p.down = nil
 		}
 		return p.dn.newMirrorFailure("connect to", addr, err)
@@ -287,6 +288,7 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 	}
 
 	p.dn.tasks.closeConn(nc)
+	p.down.ReleaseBuffer()
 	p.down = nil
 	return resp
 }
