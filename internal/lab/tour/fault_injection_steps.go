@@ -70,11 +70,14 @@ func (t *tour) uploadFiles(ctx context.Context) error {
 		return err
 	}
 	stats, err := t.fetchParityStats(ctx)
+	if err != nil {
+		return err
+	}
 	overhead := 1 + float64(stats.parityBytes)/float64(max(1, t.files.bytes))
 	t.printf("RAID-5 across nodes: %d blocks encoded into %d parity blocks in %s; "+
 		"second copies dropped, %.2f bytes stored per user byte",
 		stats.members, stats.groups, formatElapsed(start), overhead)
-	return err
+	return nil
 }
 
 // killDataNodeDuringRead kills the DataNode that is serving an open reader.
@@ -171,8 +174,11 @@ func (t *tour) failRAIDArrayDisk(ctx context.Context) error {
 		isSpare := func(m dfs.ArrayMember) bool { return m.Dir == t.cl.raidArrayDiskDir("spare") }
 		return !array.Degraded && slices.ContainsFunc(array.Members, isSpare), nil
 	})
+	if err != nil {
+		return err
+	}
 	t.printf("rebuilt onto the spare after %s (event count %d)", formatElapsed(start), events)
-	return err
+	return nil
 }
 
 // corruptReplica overwrites bytes in a block file and waits until the replica is replaced.
@@ -217,9 +223,12 @@ func (t *tour) corruptReplica(ctx context.Context) error {
 		isCorrupt := func(replica dfs.ReplicaLoc) bool { return replica.Storage == block.Locs[0].Storage }
 		return len(replicas) == len(block.Locs) && !slices.ContainsFunc(replicas, isCorrupt), nil
 	})
+	if err != nil {
+		return err
+	}
 	t.printf("a reader's checksum detected it, another replica was used, "+
 		"and the corrupt one was reported and replaced: %s", formatElapsed(start))
-	return err
+	return nil
 }
 
 // findBlockFile returns the local path of a replica's block file.
