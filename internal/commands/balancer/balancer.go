@@ -95,10 +95,14 @@ func (b *balancer) runIterations(ctx context.Context) (code int, err error) {
 		p := newBalancingPlan(reports, b.options)
 
 		if p.bytesLeftToMove > 0 && !b.runDuringUpgrade {
-			if done, err := b.isUpgradeFinalized(ctx); err != nil || !done {
+			finalized, err := b.isUpgradeFinalized(ctx)
+			if err != nil {
+				return 0, err
+			}
+			if !finalized {
 				fmt.Fprintln(b.e.Stderr, "Balancer exiting as upgrade is not finalized, "+
 					"please finalize the HDFS upgrade before running the balancer.")
-				return exitUnfinalized, err
+				return exitUnfinalized, nil
 			}
 		}
 		if p.bytesLeftToMove == 0 || p.bytesToMove == 0 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"os"
 	"strconv"
 	"testing"
@@ -27,6 +28,9 @@ import (
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/parallel"
+	"redoubt/internal/wire/hadooprpc"
+	"redoubt/internal/wire/hdfsconv"
+	"redoubt/internal/wire/hdfspb"
 )
 
 func TestMain(m *testing.M) {
@@ -207,4 +211,46 @@ func TestSecondBalancerIsRejected(t *testing.T) {
 	code, out = r.runCommand(t.Context(), "-blockpools", "BP-1")
 	require.Zero(t, code, out)
 	require.Contains(t, out, "is not in -blockpools")
+}
+
+func TestFailedUpgradeQueryIsNotReportedAsUnfinalizedUpgrade(t *testing.T) {
+	var unbalanced hdfspb.GetDatanodeStorageReportResponse
+	for uuid, used := range map[string]uint64{"empty": 0, "full": 90 << 20} {
+		unbalanced.DatanodeStorageReports = append(unbalanced.DatanodeStorageReports, &hdfspb.DatanodeStorageReport{
+			DatanodeInfo: hdfsconv.DatanodeInfoToProto(&dfs.DataNodeID{UUID: uuid}, "/rack"),
+			StorageReports: []*hdfspb.StorageReport{{
+				StorageUuid: &uuid,
+				Storage:     &hdfspb.DatanodeStorage{StorageUuid: &uuid},
+				Capacity:    new(uint64(100 << 20)),
+				DfsUsed:     &used,
+				Remaining:   new(100<<20 - used),
+			}},
+		})
+	}
+
+	server := &hadooprpc.Server{}
+	server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.ServeAll(hadooprpc.AnyUser, func(c *hadooprpc.Call) {
+		if c.Method == "getDatanodeStorageReport" {
+			c.Reply(&unbalanced)
+		} else {
+			c.Fail("java.io.IOException", c.Method+" failed")
+		}
+	}))
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	ended := make(chan error, 1)
+	go func() { ended <- server.Serve(l) }()
+	defer func() {
+		require.NoError(t, server.Close())
+		<-ended
+	}()
+
+	c, err := client.Open(client.Config{NameNodes: []string{l.Addr().String()}, User: "hdfs"})
+	require.NoError(t, err)
+	defer c.Close()
+	var out bytes.Buffer
+	b := &balancer{options: &options{threshold: 10}, e: &cli.Env{Stdout: &out, Stderr: &out}, c: c}
+	_, err = b.runIterations(t.Context())
+	require.ErrorContains(t, err, "upgradeStatus failed")
+	require.Empty(t, out.String())
 }
