@@ -15,10 +15,10 @@ func TestRcloneMountsCluster(t *testing.T) {
 	dir := t.TempDir()
 	runIsolated := func(script string, args ...string) ([]byte, error) {
 		unshare := []string{"-rnm", "--pid", "--fork", "--kill-child", "--mount-proc",
-			"sh", "-ec", "ip link set lo up; " + script, "sh"}
+			"sh", "-ec", "unset USER HADOOP_USER_NAME; ip link set lo up; " + script, "sh"}
 		cmd := exec.CommandContext(t.Context(), "unshare", append(unshare, args...)...)
 		cmd.Dir = dir
-		cmd.Env = append(os.Environ(), "HOME="+dir, "USER=ada", "HADOOP_USER_NAME=ada")
+		cmd.Env = append(os.Environ(), "HOME="+dir)
 		return cmd.CombinedOutput()
 	}
 
