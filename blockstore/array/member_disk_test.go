@@ -330,11 +330,13 @@ func TestStrangerAtThePathOfAReplacementIsNotAdopted(t *testing.T) {
 	require.True(t, mustOpen(t, configWithSmallUnits(disk)).Status().Degraded)
 }
 
-// The end of one disk's log is lost. Startup uses another log, and a scrub writes new ones.
+// The end of one disk's log is lost. Startup uses another log, and a scrub reports the disk and
+// writes new logs.
 func TestAcknowledgedChangeSurvivesTheLossOfOneLogTail(t *testing.T) {
 	for _, dir := range []string{"/m0", "/m1", "/m2"} {
 		disk := vfs.NewMem()
-		a := mustOpen(t, configWithSmallUnits(disk))
+		config, events := withEventRecorder(configWithSmallUnits(disk))
+		a := mustOpen(t, config)
 		mustWriteFile(t, a, "/a", oldContents)
 		name := metadataLogPath(dir, 1)
 		corruptByte(t, disk, name, a.memberDisks()[0].logEnd-1)
@@ -344,6 +346,8 @@ func TestAcknowledgedChangeSurvivesTheLossOfOneLogTail(t *testing.T) {
 			require.NoError(t, a.VerifyMetadata())
 			require.Equal(t, "ballast log.2", listNames(t, disk, dir+"/meta"))
 		}
+		require.Equal(t, []EventKind{MetadataCorrupt}, events.kinds())
+		require.Equal(t, dir, events.waitForEvent(t, MetadataCorrupt).Dir)
 	}
 }
 

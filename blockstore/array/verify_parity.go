@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"sync/atomic"
@@ -58,7 +59,7 @@ func (a *Array) isQuarantined(name string) bool {
 }
 
 // VerifyMetadata reads each disk's superblock and metadata log, which are otherwise read only at
-// startup, and rewrites those that are corrupt.
+// startup. It rewrites those that are corrupt, and reports them to Config.OnEvent.
 func (a *Array) VerifyMetadata() error {
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
@@ -69,21 +70,33 @@ func (a *Array) VerifyMetadata() error {
 		return err
 	}
 
+	needsNewLogs := false
 	for _, disk := range a.memberDisks() {
 		if !disk.isWritable() {
 			continue
 		}
-		if log, _, err := findNewestMetadataLog(disk.fs, disk.dir, a.id); err == nil && log.seq == a.seq {
+		log, _, err := findNewestMetadataLog(disk.fs, disk.dir, a.id)
+		if err == nil && log.seq != a.seq {
+			err = fmt.Errorf("array: %s is intact only up to batch %d of %d", log.path, log.seq, a.seq)
+		}
+		if err == nil {
 			continue
 		}
 
-		// A checkpoint replaces the logs of all disks, so the others need no check.
-		if err := a.persistDiskFailuresLocked(); err != nil {
-			return err
+		needsNewLogs = true
+		if !a.needCheckpoint { // after a failed write, the logs are known to be incomplete
+			a.emitEvent(Event{Kind: MetadataCorrupt, Dir: disk.dir, Err: err})
 		}
-		return a.checkpointMetadataLogLocked()
 	}
-	return nil
+	if !needsNewLogs {
+		return nil
+	}
+
+	// A checkpoint replaces the logs of all disks.
+	if err := a.persistDiskFailuresLocked(); err != nil {
+		return err
+	}
+	return a.checkpointMetadataLogLocked()
 }
 
 // VerifyFile checks and repairs one file's checksums and parity, and reports its findings to
