@@ -48,7 +48,7 @@ func (nn *fakeNameNode) Register(_ context.Context, q *control.RegisterRequest) 
 func (nn *fakeNameNode) ReportShutdown(context.Context, *control.ShutdownReport) error { return nil }
 
 func (nn *fakeNameNode) Heartbeat(context.Context, *control.HeartbeatRequest) (*control.HeartbeatReply, error) {
-	return &control.HeartbeatReply{Active: true}, nil
+	return &control.HeartbeatReply{Active: true, Level: feature.Latest}, nil
 }
 func (nn *fakeNameNode) BlockReport(context.Context, *control.BlockReportRequest) (*control.BlockReportReply, error) {
 	nn.reports.Add(1)
