@@ -97,6 +97,10 @@ func TestRollbackHistoryIsTrimmedWhenDiskFills(t *testing.T) {
 		}
 	}
 	change(2000) // generate 30 MB of rollback history
+
+	// The edit log may grow into the space that is kept free for it, until the next file of history
+	// is written. So write one after the last edit.
+	r.restorePoints.undoLog.EndChunk()
 	r.restorePoints.undoLog.Flush(r.LastTxID())
 	u, err := r.fs.Usage("/name")
 	require.NoError(t, err)
