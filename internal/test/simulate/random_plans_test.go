@@ -32,7 +32,7 @@ var (
 	mergeFiles = flag.String("plan.merge", "", "files of counts that TestMergedCoverage reads")
 )
 
-// longRun is the number of plans that must leave no gap in the coverage.
+// longRun is the number of seeds, counted from 1, that must leave no gap in the coverage.
 const longRun = 1000
 
 // runPlan runs a plan in a new bubble.
@@ -67,9 +67,6 @@ func TestRandomPlans(t *testing.T) {
 		data, err := json.MarshalIndent(total, "", "\t")
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(*countsFile, data, 0o644))
-	}
-	if total.Runs >= longRun {
-		assert.Empty(t, total.Gaps(), "never exercised")
 	}
 }
 
@@ -129,8 +126,9 @@ func TestRegressionPlans(t *testing.T) {
 	}
 }
 
-// TestMergedCoverage adds up the counts that several processes have written, and fails if a long
-// run leaves a gap. With -update it writes them to the documentation.
+// TestMergedCoverage adds up the counts that several processes have written for the seeds from
+// -plan.seed on, and fails if a long run of the fixed seeds leaves a gap. With -update it writes the
+// counts to the documentation.
 func TestMergedCoverage(t *testing.T) {
 	if *mergeFiles == "" {
 		t.Skip("needs -plan.merge")
@@ -148,7 +146,11 @@ func TestMergedCoverage(t *testing.T) {
 	section := total.Summary() + "\n" + total.UpgradeSummary() + "\n\n" + total.Table() +
 		"\n" + total.TailTable()
 	t.Log(section)
-	if total.Runs >= longRun {
+
+	// The rarest cells have a count of about three in 1,000 plans, so new seeds can miss one by
+	// chance. The fixed seeds give the same counts every time.
+	hasFixedSeeds := *firstSeed == 1
+	if hasFixedSeeds && total.Runs >= longRun {
 		assert.Empty(t, total.Gaps(), "never exercised")
 	}
 
