@@ -10,14 +10,14 @@ tool (
 
 require (
 	github.com/bufbuild/protocompile v0.14.1
-	golang.org/x/tools v0.51.0
+	golang.org/x/tools v0.54.0
 	google.golang.org/protobuf v1.36.12
 )
 
 require (
 	github.com/aclements/go-moremath v0.0.0-20210112150236-f10218a38794 // indirect
 	github.com/planetscale/vtprotobuf v0.6.0 // indirect
-	golang.org/x/mod v0.41.0 // indirect
+	golang.org/x/mod v0.44.0 // indirect
 	golang.org/x/perf v0.0.0-20260929162123-406019bb8b68 // indirect
-	golang.org/x/sync v0.23.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
 )
