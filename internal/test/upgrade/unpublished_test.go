@@ -98,13 +98,13 @@ func readFiles(t *testing.T, dir string) map[string][sha256.Size]byte {
 	return files
 }
 
-// requireRefusal checks that a server in bin exits with instructions, and changes nothing.
-func (c *cluster) requireRefusal(s *process.Server, bin string, args ...string) {
+// requireRefusal checks that a server in bin exits with the given reason, and changes nothing.
+func (c *cluster) requireRefusal(reason string, s *process.Server, bin string, args ...string) {
 	before := readFiles(c.t, s.Dir)
 	ctx, cancel := context.WithTimeout(c.t.Context(), stepTimeout)
 	defer cancel()
 	s.Programs = bin
-	require.ErrorContains(c.t, s.Run(ctx, args...), "release 0.6.0 first")
+	require.ErrorContains(c.t, s.Run(ctx, args...), reason)
 	require.NoError(c.t, ctx.Err(), "the server must exit by itself")
 	require.Equal(c.t, before, readFiles(c.t, s.Dir))
 }
@@ -112,6 +112,7 @@ func (c *cluster) requireRefusal(s *process.Server, bin string, args ...string) 
 // The test follows the steps of feature.TooOldError, and expects a refusal at each earlier stage.
 func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 	skipUnlessAll(t)
+	const tooOld = "release 0.6.0 first"
 	current := t.TempDir()
 	testbin.InstallBinaries(t, current, "namenode", "datanode")
 	old, upgrading := buildRevision(t, unsupportedRelease), buildRevision(t, upgradingRelease)
@@ -121,15 +122,15 @@ func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 			c.writeSampleFiles("/old")
 			before := c.describeTree("/")
 			require.NoError(t, c.DataNodes[0].Terminate())
-			c.requireRefusal(c.DataNodes[0], current, "run")
+			c.requireRefusal(tooOld, c.DataNodes[0], current, "run")
 			c.terminateAll()
-			c.requireRefusal(c.NameNodes[0], current, "run")
+			c.requireRefusal(tooOld, c.NameNodes[0], current, "run")
 
 			c.startAll(upgrading)
 			c.runStep(client.RollingPrepare)
 			c.terminateAll()
-			c.requireRefusal(c.NameNodes[0], current, "run")
-			c.requireRefusal(c.NameNodes[0], current, "-rollingUpgrade", "rollback")
+			c.requireRefusal(tooOld, c.NameNodes[0], current, "run")
+			c.requireRefusal(tooOld, c.NameNodes[0], current, "-rollingUpgrade", "rollback")
 
 			c.startAll(upgrading)
 			c.runStep(client.RollingFinalize)

@@ -301,20 +301,74 @@ func TestUpgradeDowngradeAndRollback(t *testing.T) {
 		skipUnlessAll(t)
 		testUpgrade(t, startThreeMachines(t, buildRevision(t, oldestRelease)))
 	})
+	t.Run("three machines of 0.6.0", func(t *testing.T) {
+		skipUnlessAll(t)
+		old := buildRevision(t, upgradingRelease)
+		c := startThreeMachines(t, old)
+		testUpgrade(t, c)
+		testLateDowngrade(t, c, old)
+	})
+}
+
+// testLateDowngrade starts the programs in old on a cluster of startThreeMachines that has been
+// finalized with tails in its array's log. They must refuse what they cannot read, and do no harm.
+func testLateDowngrade(t *testing.T, c *cluster, old string) {
+	current, arrayNode := c.NameNodes[0].Programs, c.DataNodes[2]
+	before := c.describeTree("/old")
+	open, err := c.admin.Create(t.Context(), "/tail", client.CreateOptions{})
+	require.NoError(t, err)
+	c.waitUntil("the array has learned the feature level", func() bool {
+		writeAndSync(t, open, "x")
+		superblock, err := os.ReadFile(filepath.Join(arrayNode.Dir, "a", "array"))
+		return err == nil && bytes.HasPrefix(superblock, []byte("RAID5\x00\x00\x02"))
+	})
+	writeAndSync(t, open, "tail")
+	c.waitForStandbys()
+
+	for _, s := range c.Servers() {
+		s.Kill()
+	}
+	c.requireRefusal("unsupported superblock version 2", arrayNode, old, "run")
+	for _, nn := range c.NameNodes {
+		c.requireRefusal("the cluster is at feature level", nn, old, "run")
+		c.requireRefusal("the cluster is at feature level", nn, old, "-rollingUpgrade", "rollback")
+	}
+
+	c.startAll(current)
+	require.Equal(t, before, c.describeTree("/old"))
+	c.waitUntil("the lease is recovered", func() bool {
+		closed, _ := c.admin.RecoverLease(t.Context(), "/tail")
+		return closed
+	})
+
+	// Only the array can serve this read.
+	c.DataNodes[0].Kill()
+	c.DataNodes[1].Kill()
+	data, err := fs.ReadFile(c.admin.FS(t.Context(), "/"), "tail")
+	require.NoError(t, err)
+	require.Regexp(t, "^x+tail$", string(data))
 }
 
 // startThreeMachines starts three NameNodes and three DataNodes with default timeouts, so no
-// pipeline has a spare. One DataNode has only an array, and /b uses RAID-5 across nodes.
+// pipeline has a spare. The last DataNode has only an array, whose disks are its subdirectories a, b
+// and c. The directory /b uses RAID-5 across nodes.
 func startThreeMachines(t *testing.T, bin string) *cluster {
-	disks := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	c := newClusterFromConfig(t, process.ClusterConfig{
 		Dir: t.TempDir(), NameNodes: 3, DataNodes: 3, Programs: bin,
 		Settings: []string{"dfs.namenode.fs-limits.min-block-size=1k",
 			"redoubt.raid.encode.delay=1s"},
 	})
 	c.config.Write.BestEffort = false
+
 	dn := c.DataNodes[2]
+	var disks []string
+	for _, name := range []string{"a", "b", "c"} {
+		disk := filepath.Join(dn.Dir, name)
+		require.NoError(t, os.MkdirAll(disk, 0o700))
+		disks = append(disks, disk)
+	}
 	dn.Settings = append(dn.Settings, "dfs.datanode.data.dir=raid5:"+strings.Join(disks, ","))
+
 	require.NoError(t, c.Start(t.Context()))
 	c.waitUntilReady()
 	c.writeSampleFiles("/old")
