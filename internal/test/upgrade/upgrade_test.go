@@ -325,10 +325,10 @@ func testLateDowngrade(t *testing.T, c *cluster, old string) {
 	writeAndSync(t, open, "tail")
 	c.waitForStandbys()
 
-	for _, s := range c.Servers() {
-		s.Kill()
-	}
+	// A DataNode opens its volumes only after it has reached a NameNode.
+	arrayNode.Kill()
 	c.requireRefusal("unsupported superblock version 2", arrayNode, old, "run")
+	c.Kill()
 	for _, nn := range c.NameNodes {
 		c.requireRefusal("the cluster is at feature level", nn, old, "run")
 		c.requireRefusal("the cluster is at feature level", nn, old, "-rollingUpgrade", "rollback")
