@@ -14,7 +14,23 @@ import (
 // Append reopens a finalized replica of exactly length bytes with a new generation stamp, which may
 // equal the old one (PIPELINE_SETUP_APPEND).
 func (s *Store) Append(b dfs.Block, newGenStamp dfs.GenStamp, length int64) (*Writer, error) {
-	return s.replaceReplicaWriter(b, newGenStamp, func(info Replica) (int64, error) {
+	return s.replaceReplicaWriter(b, newGenStamp, newAppendValidator(length))
+}
+
+// CheckAppend returns an error if Append would refuse these arguments, because of the replica's
+// state, generation stamp or length, or for lack of space. It changes nothing.
+func (s *Store) CheckAppend(b dfs.Block, newGenStamp dfs.GenStamp, length int64) error {
+	r, err := s.lockReplicaForNewWriter(b, newGenStamp)
+	if err != nil {
+		return err
+	}
+	defer s.unlockReplica(r)
+	return s.admitNewWriterLocked(r, b, newAppendValidator(length))
+}
+
+// newAppendValidator returns a check that accepts a finalized replica of exactly length bytes.
+func newAppendValidator(length int64) func(info Replica) (int64, error) {
+	return func(info Replica) (int64, error) {
 		if info.State != dfs.ReplicaFinalized {
 			return 0, illegalStatef("Cannot append to a %v replica %v", info.State, info.Block)
 		}
@@ -23,7 +39,7 @@ func (s *Store) Append(b dfs.Block, newGenStamp dfs.GenStamp, length int64) (*Wr
 				info.Block, info.Block.Length, length)
 		}
 		return length, nil
-	})
+	}
 }
 
 // RecoverAppend retries a failed Append (PIPELINE_SETUP_APPEND_RECOVERY). Unlike Append, it accepts
@@ -121,24 +137,9 @@ func (s *Store) replaceReplicaWriter(
 	if err != nil {
 		return nil, err
 	}
-
-	info := r.info()
-	if _, err := check(info); err != nil {
+	if err := s.admitNewWriterLocked(r, b, check); err != nil {
 		s.unlockReplica(r)
 		return nil, err
-	}
-
-	available, err := r.vol.availableSpace(false)
-	if err != nil {
-		err = s.handleIOError(r.vol, "query free space", err)
-		s.unlockReplica(r)
-		return nil, err
-	}
-	// As in HDFS, a writer that announces no further bytes may try even a full disk.
-	announcesGrowth := b.Length > info.Block.Length
-	if available <= 0 && (announcesGrowth || r.vol.hasSpaceLimit()) {
-		s.unlockReplica(r)
-		return nil, dfs.Errorf(dfs.NoSpace, "Out of space: %s is full", r.vol.dir)
 	}
 
 	r.stopWriter()
@@ -159,6 +160,26 @@ func (s *Store) replaceReplicaWriter(
 	r.markBeingWrittenLocked()
 	r.mu.Unlock()
 	return s.attachWriter(r, 0), nil
+}
+
+// admitNewWriterLocked returns an error if a replica fails the check, or if its volume has no space
+// for a writer that announces the length of b.
+func (s *Store) admitNewWriterLocked(r *replica, b dfs.Block, check func(Replica) (int64, error)) error {
+	info := r.info()
+	if _, err := check(info); err != nil {
+		return err
+	}
+
+	available, err := r.vol.availableSpace(false)
+	if err != nil {
+		return s.handleIOError(r.vol, "query free space", err)
+	}
+	// As in HDFS, a writer that announces no further bytes may try even a full disk.
+	announcesGrowth := b.Length > info.Block.Length
+	if available <= 0 && (announcesGrowth || r.vol.hasSpaceLimit()) {
+		return dfs.Errorf(dfs.NoSpace, "Out of space: %s is full", r.vol.dir)
+	}
+	return nil
 }
 
 // lockReplicaForNewWriter locks a replica for an append or pipeline recovery. It fails if the

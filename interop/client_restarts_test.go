@@ -3,6 +3,7 @@ package interop
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -10,6 +11,7 @@ import (
 	"io"
 	"io/fs"
 	"math/rand"
+	"net"
 	"net/http"
 	"os/exec"
 	"strings"
@@ -62,6 +64,57 @@ func TestClientsMatchModelUnderRestarts(t *testing.T) {
 			require.NotContains(t, fsck.out, "OPENFORWRITE")
 		})
 	}
+}
+
+// If colinmarc/hdfs gets no response to the setup of an append, its Close completes the file at the
+// old length. The DataNodes may have accepted the setup nevertheless, and may crash afterwards.
+func TestFailedSetupOfAppendLeavesFileHealthy(t *testing.T) {
+	for _, dataNodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(dataNodes, "-datanodes"), func(t *testing.T) {
+			t.Parallel()
+			c := startRestartableCluster(t, dataNodes)
+			call := c.newGoFileClient(t)
+			_, err := call(fileRequest{Op: "CREATE", Path: "/f", Data: []byte("old")})
+			require.NoError(t, err)
+
+			client, err := hdfs.NewClient(hdfs.ClientOptions{
+				Addresses: []string{strings.TrimPrefix(c.uri, "hdfs://")},
+				User:      currentUser(t),
+				DatanodeDialFunc: func(_ context.Context, network, addr string) (net.Conn, error) {
+					conn, err := net.Dial(network, addr)
+					return responseLosingConn{conn}, err
+				},
+			})
+			require.NoError(t, err)
+			defer client.Close()
+			w, err := client.Append("/f")
+			require.NoError(t, err)
+			_, err = w.Write([]byte(", lost"))
+			require.Error(t, err)
+			require.NoError(t, w.Close())
+
+			for i := 1; i <= dataNodes; i++ {
+				require.NoError(t, c.servers[i].Process.Kill())
+				require.Error(t, c.servers[i].Wait())
+				c.startNode(t, i)
+			}
+			c.awaitAllServers(t)
+
+			app := &modelApp{t: t, cluster: c.cluster, call: call}
+			app.files = map[string][]byte{"/f": []byte("old")}
+			require.NoError(t, app.appendToFile("/f", []byte(", new")))
+			fsck := c.runRedoubtTool(t, currentUser(t), "", "fsck", "/")
+			require.Contains(t, fsck.out, "is HEALTHY", fsck.err)
+		})
+	}
+}
+
+// responseLosingConn breaks as soon as its peer responds.
+type responseLosingConn struct{ net.Conn }
+
+func (c responseLosingConn) Read(p []byte) (int, error) {
+	_, err := c.Conn.Read(p)
+	return 0, errors.Join(io.ErrUnexpectedEOF, err, c.Close())
 }
 
 // runAppsDuring starts the applications, and calls event after the given number of operations. When

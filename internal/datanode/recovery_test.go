@@ -122,6 +122,53 @@ func TestFailedSetupOfAppendWithSameGenStampLeavesReplicaFinalized(t *testing.T)
 	require.Equal(t, b, replica.Block)
 }
 
+// If a DataNode crashes before the writer has read its response, colinmarc/hdfs closes the file at
+// its old length. The NameNode would take an unfinished replica of that block for a corrupt one.
+func TestAppendWithSameGenStampLeavesReplicasFinalizedUntilFirstPacket(t *testing.T) {
+	_, nodes := startCluster(t, 3)
+	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1024, 3), nodes)
+	q := newWriteRequest(b, datatransfer.StageSetupAppend, nodes)
+	q.MinBytes, q.MaxBytes, q.NewStamp = b.Length, b.Length, b.GenStamp
+	requireState := func(n *testDataNode, want dfs.ReplicaState) {
+		replica, err := n.state.store.Lookup(b.ID)
+		require.NoError(t, err)
+		require.Equal(t, want, replica.State)
+	}
+
+	p := openPipeline(t, q, nodes)
+	for _, n := range nodes {
+		requireState(n, dfs.ReplicaFinalized)
+	}
+
+	p.off = b.Length
+	p.sendAndAwaitAck(randomBytes(100, 4))
+	for _, n := range nodes {
+		requireState(n, dfs.ReplicaRBW)
+	}
+}
+
+// A writer that has lost its lease between the setup and its first packet must not reopen a replica.
+func TestFirstPacketOfAppendIsRefusedAfterRecovery(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	data := randomBytes(1024, 3)
+	b := writeBlock(t, newBlockWithUniqueID(), data, nodes)
+	q := newWriteRequest(b, datatransfer.StageSetupAppend, nodes)
+	q.MinBytes, q.MaxBytes, q.NewStamp = b.Length, b.Length, b.GenStamp
+	conn := dialDataNode(t, nodes[0])
+	resp, err := conn.Call(q)
+	require.NoError(t, err)
+	require.NoError(t, resp.Err())
+
+	recovered, err := nodes[0].state.store.RecoverClose(b, b.GenStamp+1, b.Length)
+	require.NoError(t, err)
+	packet, _, _ := datatransfer.AppendPacket(nil, &datatransfer.Header{Offset: b.Length, Last: true}, 0)
+	_, err = conn.Write(packet)
+	require.NoError(t, err)
+
+	require.Error(t, conn.ReadAck(new(datatransfer.Ack)))
+	requireBlockData(t, nodes[0], recovered.Block, data)
+}
+
 func TestAppendExtendsFinalizedReplica(t *testing.T) {
 	for _, size := range []int{1, 511, 512, 700, 1024, 65_000} {
 		// Also test an append without a new generation stamp, as the Go and Rust clients send it.

@@ -27,7 +27,7 @@ type pipeline struct {
 	req    *datatransfer.WriteRequest
 	up     *datatransfer.Conn // upstream connection, towards the writer
 	down   *datatransfer.Conn // the next node; nil at the end of the pipeline
-	w      *blockstore.Writer // replica writer; nil in stage CLOSE_RECOVERY
+	w      *blockstore.Writer // replica writer; nil in stage CLOSE_RECOVERY, and see defersReopening
 	isCopy bool               // a replica copy: no acks, one response at the end
 	// replicaExisted is set if the replica predates this write. It is then kept if the pipeline
 	// setup fails, because it may hold acknowledged data.
@@ -61,22 +61,22 @@ func (dn *DataNode) serveWriteBlock(conn *datatransfer.Conn, req *datatransfer.W
 			dn.sendError(conn, err),
 		)
 	}
-	if p.w != nil {
-		defer p.closeWriter()
-	} else {
+	defer p.closeWriter()
+	isCloseRecovery := !p.isCopy && req.Stage == datatransfer.StageCloseRecovery
+	if isCloseRecovery {
 		dn.reportReplica(finalized)
 	}
 
 	if errResp := p.connectMirror(); errResp != nil {
 		p.deleteReplicaAfterFailedSetup()
-		return errors.Join(p.undoAppendAfterFailedSetup(), p.reportMirrorFailure(errResp))
+		return p.reportMirrorFailure(errResp)
 	}
 	if p.down != nil {
 		defer dn.tasks.closeConn(p.down.Net)
 		defer p.down.ReleaseBuffer()
 	}
 
-	if p.w == nil { // stage PIPELINE_CLOSE_RECOVERY: there is no data to receive
+	if isCloseRecovery { // there is no data to receive
 		return dn.sendResponse(conn, &datatransfer.Response{})
 	}
 	if !p.isCopy {
@@ -85,7 +85,50 @@ func (dn *DataNode) serveWriteBlock(conn *datatransfer.Conn, req *datatransfer.W
 			return err
 		}
 	}
+	if p.defersReopening() {
+		if err := p.reopenAtFirstPacket(); err != nil {
+			return fmt.Errorf("datanode: append to %v: %w", req.Block.Block, err)
+		}
+	}
 	return p.run()
+}
+
+// defersReopening reports whether the replica must stay finalized until the first packet arrives.
+//
+// That is so in an append without a new generation stamp. If the setup fails, or its response is
+// lost, colinmarc/hdfs closes the file as if it had not touched the replicas. Nobody would finalize
+// a reopened one, so the crash of one DataNode could leave the block without a valid replica. Only a
+// writer that has seen the setup succeed sends a packet.
+func (p *pipeline) defersReopening() bool {
+	keepsGenStamp := p.req.NewStamp <= p.req.Block.GenStamp
+	return !p.isCopy && p.req.Stage == datatransfer.StageSetupAppend && keepsGenStamp
+}
+
+// reopenAtFirstPacket waits until the writer sends a packet, and then reopens the replica. It fails
+// if a recovery or another writer has taken the replica over since the setup.
+func (p *pipeline) reopenAtFirstPacket() (err error) {
+	timeout := p.dn.cfg.Timeouts.Packet
+	deadline := time.Now().Add(timeout + timeout/4) // as in readPacketBatch
+	if err := p.up.Net.SetReadDeadline(deadline); err != nil {
+		return err
+	}
+	if err := p.up.AwaitPacket(); err != nil {
+		return err
+	}
+
+	block, minBytes, _ := p.removePadding()
+	if p.w, err = p.dn.state.store.Append(block, block.GenStamp, minBytes); err != nil {
+		return err
+	}
+	p.dn.reportReplicaEvent(protocol.EventReceiving, p.w.Block(), p.w.Storage())
+	return nil
+}
+
+// removePadding returns the request's block and its bounds on the length, in the replica's bytes.
+func (p *pipeline) removePadding() (block dfs.Block, minBytes, maxBytes int64) {
+	block = p.req.Block.Block
+	block.Length -= p.padding
+	return block, max(p.req.MinBytes-p.padding, 0), max(p.req.MaxBytes-p.padding, 0)
 }
 
 // admitWrite rejects a WRITE_BLOCK that this DataNode must neither store nor forward.
@@ -166,16 +209,14 @@ func (p *pipeline) createOptions() blockstore.CreateOptions {
 // finalized and there is no writer.
 //
 //	PIPELINE_SETUP_CREATE              create a replica
-//	PIPELINE_SETUP_APPEND              reopen a finalized replica
+//	PIPELINE_SETUP_APPEND              reopen a finalized replica, but see defersReopening
 //	..._APPEND_RECOVERY                the same, but an earlier attempt may have reopened it
 //	PIPELINE_SETUP_STREAMING_RECOVERY  resume after the last acknowledged byte
 //	PIPELINE_CLOSE_RECOVERY            finalize a replica that has all its data
 //	TRANSFER_*                         receive a copy
 func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	req, store := p.req, p.dn.state.store
-	block := req.Block.Block
-	block.Length -= p.padding
-	minBytes, maxBytes := max(req.MinBytes-p.padding, 0), max(req.MaxBytes-p.padding, 0)
+	block, minBytes, maxBytes := p.removePadding()
 	newStamp := max(req.NewStamp, req.Block.GenStamp)
 
 	if !p.isCopy && mayLeaveReplicasBehind(req) {
@@ -207,6 +248,8 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 			opts.Expected = min(opts.Expected, p.maxLength)
 		}
 		p.w, err = store.Create(opts)
+	case p.defersReopening():
+		err = store.CheckAppend(block, newStamp, minBytes)
 	case req.Stage == datatransfer.StageSetupAppend:
 		p.w, err = store.Append(block, newStamp, minBytes)
 	case req.Stage == datatransfer.StageSetupAppendRecovery:
@@ -322,17 +365,10 @@ func (p *pipeline) deleteReplicaAfterFailedSetup() {
 	p.dn.reportReplicaEvent(protocol.EventDeleted, block, storage)
 }
 
-// undoAppendAfterFailedSetup finalizes a replica again that an append has reopened without a new
-// generation stamp. colinmarc/hdfs then closes the file as if it had not touched the replicas.
-func (p *pipeline) undoAppendAfterFailedSetup() error {
-	keepsGenStamp := p.req.Stage == datatransfer.StageSetupAppend && p.req.NewStamp <= p.req.Block.GenStamp
-	if !keepsGenStamp || p.isCopy {
-		return nil
-	}
-	return p.finalizeReplica()
-}
-
 func (p *pipeline) closeWriter() {
+	if p.w == nil {
+		return
+	}
 	if err := p.w.Close(); err != nil {
 		p.dn.cfg.Log.Warn("cannot close replica writer", "block", p.w.Block().String(), "err", err)
 	}

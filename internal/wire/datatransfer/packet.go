@@ -190,6 +190,10 @@ func consumeHeaderField(b []byte, num protowire.Number, typ protowire.Type, h *H
 	return protowire.ConsumeFieldValue(num, typ, b)
 }
 
+// AwaitPacket blocks until the next packet begins to arrive, and consumes nothing. It returns io.EOF
+// at the end of the stream.
+func (r *Reader) AwaitPacket() error { return r.fillAtLeast(packetPrefixSize, packetBuffer) }
+
 // ReadPacket reads the next packet and checks its lengths against each other and dfs.MaxPacket. It
 // does not verify checksums; see Checksum.Verify. It returns io.EOF at the end of the stream, and
 // io.ErrUnexpectedEOF inside a packet.
