@@ -35,7 +35,7 @@ func TestCommandExitCodesAndOutput(t *testing.T) {
 		wantOutput string // regular expression for the expected output
 	}{
 		{"", 255, "backup: want " + verbs + "\nfs backup --help shows more."},
-		{"--help", 0, `Usage: fs backup create (?s:.*)--overwrite +replace existing files(?s:.*)`},
+		{"--help", 0, `Usage: fs backup create (?s:.*)--overwrite\S* +replace existing files(?s:.*)`},
 		{"nosuch @", 255, `backup: unknown command "nosuch": want ` + verbs + "\n.*"},
 		{"create", 255, "backup: create: an argument is missing\n.*"},
 		{"create @ x", 255, "backup: create: unexpected argument \"x\"\n.*"},
