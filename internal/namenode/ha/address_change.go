@@ -16,8 +16,8 @@ import (
 // and may swap them, so a recorded address may be unused or belong to another peer, whose response
 // would then count twice. Two rules prevent this:
 //
-//   - A connection whose responses count towards a quorum names its intended peer. Any other peer
-//     refuses it.
+//   - A connection whose responses count towards a quorum, or as a member's status, names its
+//     intended peer. Any other peer refuses it.
 //   - If the recorded address fails, the address in Options.Peers is tried.
 //
 // The peers can therefore elect a leader even if all addresses have changed. The leader then

@@ -27,7 +27,9 @@ func skipRacyAddressChange(t *testing.T) {
 // reassignAddresses kills all peers and gives them the IP addresses with the listed last octets.
 func (g *testGroup) reassignAddresses(lastOctets string) {
 	for _, m := range g.peers {
-		g.killPeer(m, simnet.Reset)
+		if m.node != nil {
+			g.killPeer(m, simnet.Reset)
+		}
 	}
 	for i, last := range strings.Fields(lastOctets) {
 		g.peers[i].addr, g.peers[i].host = "127.0.0."+last+":8485", g.net.NewHost("127.0.0."+last)
@@ -61,6 +63,33 @@ func TestAllPeersChangeAddress(t *testing.T) {
 			})
 			r.proposeUntilCommitted("word 7")
 			require.Equal(t, numberedEntries(1, 7), r.waitForPeersToConverge())
+			r.close()
+		})
+	}
+}
+
+// Only an active NameNode records new addresses. So a JournalNode that is elected first must find
+// the NameNodes without that, or it could never transfer leadership.
+func TestElectedJournalNodeFindsNameNodesAtNewAddresses(t *testing.T) {
+	skipRacyAddressChange(t)
+	for _, to := range []string{"2 1 3", "2 3 1", "11 12 13"} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newTestGroup(t, 3)
+			r.journal = "nn3"
+			r.startAllPeers()
+			r.proposeUntilCommitted("word 1")
+			lagging, journal := r.peers[1], r.peers[2]
+			r.killPeer(lagging, simnet.Reset)
+			r.writeNumberedEntries(2, 5)
+
+			// Of these two, only the JournalNode has all entries, so it must win the election.
+			r.reassignAddresses(to)
+			require.NoError(t, r.startPeer(journal), to)
+			require.NoError(t, r.startPeer(lagging), to)
+			r.waitUntil("the NameNode leads at "+to, func() bool { return r.leader() == lagging })
+
+			r.proposeUntilCommitted("word 6")
+			require.Equal(t, numberedEntries(1, 6), r.waitForPeersToConverge())
 			r.close()
 		})
 	}

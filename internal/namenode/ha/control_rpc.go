@@ -132,6 +132,23 @@ func (n *Node) handleControlRequest(req *controlRequest) controlResponse {
 // ctx ends first, the error wraps ctx.Err().
 func (n *peerNetwork) sendControlRequest(
 	ctx context.Context, addr string, req controlRequest,
+) (controlResponse, error) {
+	dial := func() (net.Conn, error) { return n.dial(ctx, streamControl, addr) }
+	return exchangeControlFrames(ctx, addr, dial, req)
+}
+
+// requestMemberStatus returns the status of a member of the Raft group, even if its address in the
+// Raft configuration is outdated; see dialPeer.
+func (n *peerNetwork) requestMemberStatus(ctx context.Context, s raft.Server) (controlResponse, error) {
+	addr := string(s.Address)
+	dial := func() (net.Conn, error) { return n.dialPeer(ctx, streamControl, s.ID, addr) }
+	return exchangeControlFrames(ctx, addr, dial, controlRequest{What: reqStatus})
+}
+
+// exchangeControlFrames sends req on a connection from dial, and reads the response. Errors name
+// the peer as addr.
+func exchangeControlFrames(
+	ctx context.Context, addr string, dial func() (net.Conn, error), req controlRequest,
 ) (resp controlResponse, err error) {
 	defer func() {
 		if err != nil && ctx.Err() != nil { // err only says that the connection was closed
@@ -143,7 +160,7 @@ func (n *peerNetwork) sendControlRequest(
 		}
 	}()
 
-	conn, err := n.dial(ctx, streamControl, addr)
+	conn, err := dial()
 	if err != nil {
 		return resp, err
 	}

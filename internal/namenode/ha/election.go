@@ -138,7 +138,7 @@ func (n *Node) countVotersAheadInElection(
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, n.opt.ElectionTimeout/8)
 				defer cancel()
-				status, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
+				status, err := n.streams.requestMemberStatus(ctx, s)
 				if err == nil && status.hasElectionPriorityOver(&own) {
 					earlier.Add(1)
 				}
@@ -207,7 +207,7 @@ func (n *Node) campaignAtStartup() {
 			}
 
 			ctx, cancel := context.WithTimeout(n.ctx, n.opt.ElectionTimeout/8)
-			status, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
+			status, err := n.streams.requestMemberStatus(ctx, s)
 			cancel()
 			switch {
 			case err != nil:

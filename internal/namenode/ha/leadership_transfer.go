@@ -255,7 +255,7 @@ func (n *Node) lagsSinceFailedTransfer(ctx context.Context, s raft.Server) bool 
 
 	ctx, cancel := context.WithTimeout(ctx, n.opt.ElectionTimeout/2)
 	defer cancel()
-	status, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
+	status, err := n.streams.requestMemberStatus(ctx, s)
 	return err != nil || status.Index < min(index, n.raft.Load().LastIndex())
 }
 

@@ -235,7 +235,7 @@ func (n *Node) Members(ctx context.Context) []Member {
 			}
 
 			start := time.Now()
-			status, err := n.streams.sendControlRequest(ctx, member.Addr, controlRequest{What: reqStatus})
+			status, err := n.streams.requestMemberStatus(ctx, s)
 			if err == nil && status.ID != string(s.ID) {
 				status, err = controlResponse{}, errWrongPeer
 			}
