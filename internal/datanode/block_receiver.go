@@ -87,7 +87,6 @@ func (p *pipeline) run() error {
 		pipeline:    p,
 		sum:         p.req.Checksum,
 		acks:        make(chan pendingAck, ackQueueSize),
-		diskLatency: p.dn.latency.latencyMeterForDisk(p.w.Storage()),
 		localWriter: isLocalConn(p.up.Net),
 	}
 	receiver.upstreamTurn = make(chan struct{}, 1)
@@ -97,6 +96,16 @@ func (p *pipeline) run() error {
 	if len(p.req.Targets) == 1 { // any other DataNode may only be waiting for its own successor
 		receiver.mirrorLatency = p.dn.latency.latencyMeterForPeer(transferAddr(&p.req.Targets[0].Node))
 	}
+
+	if p.defersReopening() {
+		if dataFollows, err := receiver.relayEmptyPackets(); !dataFollows {
+			return err
+		}
+		if err := p.reopenReplica(); err != nil {
+			return err
+		}
+	}
+	receiver.diskLatency = p.dn.latency.latencyMeterForDisk(p.w.Storage())
 
 	responderDone := make(chan struct{})
 	if p.isCopy || p.down == nil {
@@ -140,6 +149,31 @@ func (p *pipeline) run() error {
 		receiver.discardRemainingInput()
 	}
 	return err
+}
+
+// relayEmptyPackets forwards and acknowledges the packets before the first one with data, which it
+// leaves unread. They do not change the replica, so it can stay finalized. dataFollows is false after
+// an error or the last packet.
+func (r *blockReceiver) relayEmptyPackets() (dataFollows bool, err error) {
+	var packet datatransfer.Packet
+	for !packet.Last {
+		if err := r.extendReadDeadline(); err != nil {
+			return false, err
+		}
+		if err := r.up.PeekPacket(&packet); err != nil {
+			return false, err
+		}
+		if len(packet.Data) > 0 {
+			return true, nil
+		}
+
+		if err := r.up.ReadPacket(&packet); err != nil {
+			return false, err
+		}
+		r.forwardPackets([]datatransfer.Packet{packet})
+		r.sendAck(pendingAck{seqno: packet.Seqno}, false)
+	}
+	return false, nil
 }
 
 // discardRemainingInput reads what the writer sends after a checksum error. Closing a connection
@@ -212,15 +246,8 @@ func (r *blockReceiver) receivePackets() error {
 // a slow disk write is forwarded in one system call. The batch may be non-empty even on error.
 func (r *blockReceiver) readPacketBatch() error {
 	r.batch = r.batch[:0]
-
-	// An idle writer sends a packet only every 30 s, and a pause of 50 s may follow. By default, at
-	// least 84 s remain.
-	timeout := r.dn.cfg.Timeouts.Packet
-	if now := time.Now(); now.Add(timeout + timeout/8).After(r.readDeadline) {
-		r.readDeadline = now.Add(timeout + timeout/4)
-		if err := r.up.Net.SetReadDeadline(r.readDeadline); err != nil {
-			return err
-		}
+	if err := r.extendReadDeadline(); err != nil {
+		return err
 	}
 
 	for {
@@ -234,6 +261,18 @@ func (r *blockReceiver) readPacketBatch() error {
 			return nil
 		}
 	}
+}
+
+// extendReadDeadline leaves the writer enough time for its next packet. An idle writer sends one only
+// every 30 s, and a pause of 50 s may follow. By default, at least 84 s remain.
+func (r *blockReceiver) extendReadDeadline() error {
+	now, timeout := time.Now(), r.dn.cfg.Timeouts.Packet
+	if !now.Add(timeout + timeout/8).After(r.readDeadline) {
+		return nil
+	}
+
+	r.readDeadline = now.Add(timeout + timeout/4)
+	return r.up.Net.SetReadDeadline(r.readDeadline)
 }
 
 // forwardAndStorePackets handles a batch of packets up to the first invalid one, which gets an

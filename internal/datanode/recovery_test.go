@@ -122,50 +122,70 @@ func TestFailedSetupOfAppendWithSameGenStampLeavesReplicaFinalized(t *testing.T)
 	require.Equal(t, b, replica.Block)
 }
 
-// If a DataNode crashes before the writer has read its response, colinmarc/hdfs closes the file at
-// its old length. The NameNode would take an unfinished replica of that block for a corrupt one.
-func TestAppendWithSameGenStampLeavesReplicasFinalizedUntilFirstPacket(t *testing.T) {
-	_, nodes := startCluster(t, 3)
-	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1024, 3), nodes)
+// newSameGenStampAppendRequest returns the request with which colinmarc/hdfs begins an append to b.
+func newSameGenStampAppendRequest(b dfs.Block, nodes []*testDataNode) *datatransfer.WriteRequest {
 	q := newWriteRequest(b, datatransfer.StageSetupAppend, nodes)
 	q.MinBytes, q.MaxBytes, q.NewStamp = b.Length, b.Length, b.GenStamp
-	requireState := func(n *testDataNode, want dfs.ReplicaState) {
-		replica, err := n.state.store.Lookup(b.ID)
-		require.NoError(t, err)
-		require.Equal(t, want, replica.State)
+	return q
+}
+
+// If a DataNode crashes before the writer has written a byte, colinmarc/hdfs closes the file at its
+// old length. The NameNode would take an unfinished replica of that block for a corrupt one.
+func TestAppendWithSameGenStampLeavesReplicasFinalizedUntilDataArrives(t *testing.T) {
+	_, nodes := startCluster(t, 3)
+	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1024, 3), nodes)
+	requireStates := func(want dfs.ReplicaState) {
+		t.Helper()
+		for _, n := range nodes {
+			replica, err := n.state.store.Lookup(b.ID)
+			require.NoError(t, err)
+			require.Equal(t, want, replica.State)
+		}
 	}
 
-	p := openPipeline(t, q, nodes)
-	for _, n := range nodes {
-		requireState(n, dfs.ReplicaFinalized)
-	}
+	p := openPipeline(t, newSameGenStampAppendRequest(b, nodes), nodes)
+	requireStates(dfs.ReplicaFinalized)
+
+	p.seqno = datatransfer.HeartbeatSeqno
+	p.sendPacket(nil, datatransfer.Header{})
+	ack := p.readAck()
+	require.Equal(t, datatransfer.HeartbeatSeqno, ack.Seqno)
+	require.Equal(t, slices.Repeat([]datatransfer.Status{datatransfer.StatusSuccess}, 3), ack.Replies)
+	requireStates(dfs.ReplicaFinalized)
 
 	p.off = b.Length
 	p.sendAndAwaitAck(randomBytes(100, 4))
+	requireStates(dfs.ReplicaRBW)
+}
+
+func TestEmptyAppendWithSameGenStampDoesNotReopenReplicas(t *testing.T) {
+	_, nodes := startCluster(t, 3)
+	data := randomBytes(1024, 3)
+	b := writeBlock(t, newBlockWithUniqueID(), data, nodes)
+
+	p := openPipeline(t, newSameGenStampAppendRequest(b, nodes), nodes)
+	p.off = b.Length
+	p.finishBlock()
+
 	for _, n := range nodes {
-		requireState(n, dfs.ReplicaRBW)
+		require.EqualValues(t, 1, n.counters.BlocksWritten.Load(), "times finalized")
+		requireBlockData(t, n, b, data)
 	}
 }
 
-// A writer that has lost its lease between the setup and its first packet must not reopen a replica.
-func TestFirstPacketOfAppendIsRefusedAfterRecovery(t *testing.T) {
+// A writer that has lost its lease between the setup and its first data must not reopen a replica.
+func TestFirstDataOfAppendIsRefusedAfterRecovery(t *testing.T) {
 	_, nodes := startCluster(t, 1)
 	data := randomBytes(1024, 3)
 	b := writeBlock(t, newBlockWithUniqueID(), data, nodes)
-	q := newWriteRequest(b, datatransfer.StageSetupAppend, nodes)
-	q.MinBytes, q.MaxBytes, q.NewStamp = b.Length, b.Length, b.GenStamp
-	conn := dialDataNode(t, nodes[0])
-	resp, err := conn.Call(q)
-	require.NoError(t, err)
-	require.NoError(t, resp.Err())
+	p := openPipeline(t, newSameGenStampAppendRequest(b, nodes), nodes)
 
 	recovered, err := nodes[0].state.store.RecoverClose(b, b.GenStamp+1, b.Length)
 	require.NoError(t, err)
-	packet, _, _ := datatransfer.AppendPacket(nil, &datatransfer.Header{Offset: b.Length, Last: true}, 0)
-	_, err = conn.Write(packet)
-	require.NoError(t, err)
+	p.off = b.Length
+	p.sendPacket([]byte("late"), datatransfer.Header{})
 
-	require.Error(t, conn.ReadAck(new(datatransfer.Ack)))
+	require.Error(t, p.c.ReadAck(new(datatransfer.Ack)))
 	requireBlockData(t, nodes[0], recovered.Block, data)
 }
 

@@ -85,40 +85,25 @@ func (dn *DataNode) serveWriteBlock(conn *datatransfer.Conn, req *datatransfer.W
 			return err
 		}
 	}
-	if p.defersReopening() {
-		if err := p.reopenAtFirstPacket(); err != nil {
-			return fmt.Errorf("datanode: append to %v: %w", req.Block.Block, err)
-		}
-	}
 	return p.run()
 }
 
-// defersReopening reports whether the replica must stay finalized until the first packet arrives.
+// defersReopening reports whether the replica must stay finalized until the first data arrives.
 //
-// That is so in an append without a new generation stamp. If the setup fails, or its response is
-// lost, colinmarc/hdfs closes the file as if it had not touched the replicas. Nobody would finalize
-// a reopened one, so the crash of one DataNode could leave the block without a valid replica. Only a
-// writer that has seen the setup succeed sends a packet.
+// That is so in an append without a new generation stamp. If it fails before the writer has written
+// a byte, colinmarc/hdfs closes the file as if it had not touched the replicas. Nobody would finalize
+// a reopened one, so the crash of one DataNode could leave the block without a valid replica.
 func (p *pipeline) defersReopening() bool {
 	keepsGenStamp := p.req.NewStamp <= p.req.Block.GenStamp
 	return !p.isCopy && p.req.Stage == datatransfer.StageSetupAppend && keepsGenStamp
 }
 
-// reopenAtFirstPacket waits until the writer sends a packet, and then reopens the replica. It fails
-// if a recovery or another writer has taken the replica over since the setup.
-func (p *pipeline) reopenAtFirstPacket() (err error) {
-	timeout := p.dn.cfg.Timeouts.Packet
-	deadline := time.Now().Add(timeout + timeout/4) // as in readPacketBatch
-	if err := p.up.Net.SetReadDeadline(deadline); err != nil {
-		return err
-	}
-	if err := p.up.AwaitPacket(); err != nil {
-		return err
-	}
-
+// reopenReplica performs the reopening that openReplica has deferred. It fails if a recovery or
+// another writer has taken the replica over since the setup.
+func (p *pipeline) reopenReplica() (err error) {
 	block, minBytes, _ := p.removePadding()
 	if p.w, err = p.dn.state.store.Append(block, block.GenStamp, minBytes); err != nil {
-		return err
+		return fmt.Errorf("datanode: append to %v: %w", p.req.Block.Block, err)
 	}
 	p.dn.reportReplicaEvent(protocol.EventReceiving, p.w.Block(), p.w.Storage())
 	return nil

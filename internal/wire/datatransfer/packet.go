@@ -190,14 +190,19 @@ func consumeHeaderField(b []byte, num protowire.Number, typ protowire.Type, h *H
 	return protowire.ConsumeFieldValue(num, typ, b)
 }
 
-// AwaitPacket blocks until the next packet begins to arrive, and consumes nothing. It returns io.EOF
-// at the end of the stream.
-func (r *Reader) AwaitPacket() error { return r.fillAtLeast(packetPrefixSize, packetBuffer) }
-
 // ReadPacket reads the next packet and checks its lengths against each other and dfs.MaxPacket. It
 // does not verify checksums; see Checksum.Verify. It returns io.EOF at the end of the stream, and
 // io.ErrUnexpectedEOF inside a packet.
 func (r *Reader) ReadPacket(p *Packet) error {
+	if err := r.PeekPacket(p); err != nil {
+		return err
+	}
+	r.pos += len(p.Raw)
+	return nil
+}
+
+// PeekPacket is like ReadPacket, but does not consume the packet.
+func (r *Reader) PeekPacket(p *Packet) error {
 	if err := r.fillAtLeast(packetPrefixSize, packetBuffer); err != nil {
 		return err
 	}
@@ -234,7 +239,6 @@ func (r *Reader) ReadPacket(p *Packet) error {
 	p.Checksums = raw[sumsStart : sumsStart+sumsLen : sumsStart+sumsLen]
 	p.Data = raw[sumsStart+sumsLen : total : total]
 	p.Raw = raw
-	r.pos += total
 	return nil
 }
 
