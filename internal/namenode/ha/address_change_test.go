@@ -68,6 +68,26 @@ func TestAllPeersChangeAddress(t *testing.T) {
 	}
 }
 
+// Peers that have swapped their addresses do not wait for an election timeout at startup.
+func TestLeaderIsElectedBeforeTimeoutAtNewAddresses(t *testing.T) {
+	skipRacyAddressChange(t)
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestGroup(t, 3)
+		r.electionTimeout = ha.DefaultElectionTimeout
+		r.startAllPeers()
+		r.writeNumberedEntries(1, 3)
+
+		r.reassignAddresses("2 3 1")
+		began := time.Now()
+		for _, m := range r.peers {
+			require.NoError(t, r.startPeer(m))
+		}
+		r.waitUntil("a leader is elected", func() bool { return r.leader() != nil })
+		require.Less(t, time.Since(began), r.electionTimeout)
+		r.close()
+	})
+}
+
 // Only an active NameNode records new addresses. So a JournalNode that is elected first must find
 // the NameNodes without that, or it could never transfer leadership.
 func TestElectedJournalNodeFindsNameNodesAtNewAddresses(t *testing.T) {
