@@ -24,6 +24,13 @@ var sandbox = []string{
 	"sh", "-ec", `ip link set lo up; hostname localhost; setpriv --bounding-set=-all "$@"`, "sh",
 }
 
+// regressionClusterFlags holds the flags of fs minicluster that some test classes need.
+var regressionClusterFlags = map[string]string{
+	// The tests give a writer five seconds to leave two stopped DataNodes. Redoubt's NameNode lets it
+	// wait for them until they are stale, which by default takes a minicluster just as long.
+	"hdfs.TestReplaceDatanodeFailureReplication": "-D dfs.namenode.stale.datanode.interval=3000",
+}
+
 // TestHadoopRegressionListPasses runs the listed tests from Hadoop's jars. As in Hadoop's build,
 // each class has its own JVM, because many leave static state behind.
 func TestHadoopRegressionListPasses(t *testing.T) {
@@ -87,6 +94,10 @@ func requireMethodsPass(t *testing.T, classPath, class string, methods []string)
 		java.util.concurrent sun.net.www.protocol.http sun.nio.ch`) {
 		options = append(options, "--add-opens=java.base/"+name+"=ALL-UNNAMED")
 	}
+	if flags, ok := regressionClusterFlags[class]; ok {
+		options = append(options, "-Dredoubt.flags="+flags)
+	}
+
 	selection := "org.apache.hadoop." + class + "#" + strings.Join(methods, ",")
 	java := newJUnitCommand(t, classPath, "org.apache.hadoop.hdfs.SuiteRunner", []string{selection}, options...)
 
