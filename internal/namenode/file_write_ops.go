@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/netip"
 	"strconv"
+	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
@@ -249,10 +250,14 @@ func (n *NameNode) Append(
 		return nil, nil, err
 	}
 
-	prepare := func(r *request) (op.Op, error) { return r.prepareAppendLocked(path, holder, flags) }
+	hasWaited := false
+	prepare := func(r *request) (op.Op, error) {
+		return r.prepareAppendLocked(path, holder, flags, hasWaited)
+	}
 	result, err := n.mutateFileResolvingConflicts(ctx, r, opAppend, path, "APPEND_FILE", holder, prepare)
 	if dfs.Is(err, dfs.Retriable) {
-		r.waitForLastBlockReplicas(ctx, path)
+		r.waitForLastBlockReplicas(ctx, path, holder)
+		hasWaited = true
 		result, err = n.mutateFileResolvingConflicts(ctx, r, opAppend, path, "APPEND_FILE", holder, prepare)
 	}
 	r.auditWithStatus(err, opAppend.name, path)
@@ -315,8 +320,11 @@ func (n *NameNode) Append(
 	return r.attachPaddedBlockToken(&located, token.ModeWrite, padding), &status, nil
 }
 
-// prepareAppendLocked validates an append and decides whether it starts a new block.
-func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op, error) {
+// prepareAppendLocked validates an append and decides whether it starts a new block. hasWaited is
+// set if the last block's replicas have had their time to be reported.
+func (r *request) prepareAppendLocked(
+	path, holder string, flags uint32, hasWaited bool,
+) (op.Op, error) {
 	access := permission.RequiredAccess{Target: dfs.Write, FileOnly: true}
 	if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
 		return nil, err
@@ -354,10 +362,11 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 	last, ok := r.n.ns.LastBlock(file.ID)
 	newBlock := flags&protocol.CreateFlagNewBlock != 0 ||
 		(ok && !r.n.canAppendAtOffsetLocked(file, last, holder)) ||
+		(hasWaited && r.n.mayStallOnUnfinishedReplica(last.ID, holder)) ||
 		r.n.ns.SnapshotRequiresAppendToNewBlock(file.ID)
 	var pipeline []blockrecovery.Member
 	if !newBlock {
-		if err := r.checkLastBlockReplicatedLocked(file, path); err != nil {
+		if err := r.checkLastBlockReplicatedLocked(file, path, holder); err != nil {
 			return nil, err
 		}
 		pipeline = r.n.listReopenedPipelineLocked(file.ID, file.Length)
@@ -374,9 +383,21 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 	}, nil
 }
 
+// mayStallOnUnfinishedReplica reports whether holder must not reopen a complete block, because one
+// of its replicas may never have been finalized.
+//
+// If a DataNode crashes, colinmarc/hdfs closes the file without recovering the pipeline, so the
+// DataNodes downstream keep unfinished replicas with the block's generation stamp. The NameNode
+// can't tell those from replicas whose reports are late. Hadoop's client and Redoubt's would drop
+// such a DataNode from an append. Others would fail, and each attempt would postpone the repair.
+func (n *NameNode) mayStallOnUnfinishedReplica(block dfs.BlockID, holder string) bool {
+	recoversPipeline := strings.HasPrefix(holder, "DFSClient_")
+	return !recoversPipeline && n.blocks.AwaitsPipelineReports(block)
+}
+
 // waitForLastBlockReplicas waits at most Files.AddBlockWait for a file's last block to be ready for
 // an append. Reports may be in flight, and many clients do not retry an append.
-func (r *request) waitForLastBlockReplicas(ctx context.Context, path string) {
+func (r *request) waitForLastBlockReplicas(ctx context.Context, path, holder string) {
 	var last op.BlockInfo
 	isReplicated := func() (bool, error) {
 		if err := r.resolvePathLocked(&r.walk, path); err != nil {
@@ -387,7 +408,7 @@ func (r *request) waitForLastBlockReplicas(ctx context.Context, path string) {
 			return false, err
 		}
 		last, _ = r.n.ns.LastBlock(file.ID)
-		return r.checkLastBlockReplicatedLocked(file, path) == nil, nil
+		return r.checkLastBlockReplicatedLocked(file, path, holder) == nil, nil
 	}
 	awaitedBlocks := func() []dfs.Block { return []dfs.Block{last.Block} }
 
@@ -396,9 +417,10 @@ func (r *request) waitForLastBlockReplicas(ctx context.Context, path string) {
 }
 
 // checkLastBlockReplicatedLocked returns a Retriable error if the block to append to has no known
-// replica. Just after startup or failover it requires full replication while a block report is
-// outstanding, because appended data would miss the replicas that are not reported yet.
-func (r *request) checkLastBlockReplicatedLocked(file *namespace.Inode, path string) error {
+// replica, or may have one that holder can't extend. Just after startup or failover it requires
+// full replication while a block report is outstanding, because appended data would miss the
+// replicas that are not reported yet.
+func (r *request) checkLastBlockReplicatedLocked(file *namespace.Inode, path, holder string) error {
 	n := r.n
 	last, ok := n.ns.LastBlock(file.ID)
 	startsNewBlock := !ok || last.Length >= file.BlockSize || last.Group != 0
@@ -416,7 +438,8 @@ func (r *request) checkLastBlockReplicatedLocked(file *namespace.Inode, path str
 	}
 
 	// Count the expected replicas too, whose reports may be in flight.
-	if !corrupt && len(locs)+len(n.blocks.ExpectedLocations(last.ID)) >= want {
+	hasEnough := !corrupt && len(locs)+len(n.blocks.ExpectedLocations(last.ID)) >= want
+	if hasEnough && !n.mayStallOnUnfinishedReplica(last.ID, holder) {
 		return nil
 	}
 	return &dfs.Error{

@@ -362,3 +362,70 @@ func TestEditsThatFreeReplicasScheduleTheirDeletion(t *testing.T) {
 		})
 	}
 }
+
+// closeWithUnfinishedReplica closes /f while only two of its DataNodes have finalized the block.
+func (tc *testCluster) closeWithUnfinishedReplica() dfs.Block {
+	b := tc.beginWrite(-1).Block
+	b.Length = 100
+	for _, d := range tc.nodes[:2] {
+		d.sendIncrementalReport(protocol.EventReceived, b)
+	}
+
+	done, err := tc.Complete(ctx, asUser("root"), "/f", "w", &b, 0)
+	require.NoError(tc.t, err)
+	require.True(tc.t, done)
+	return b
+}
+
+func TestAppendWithoutPipelineRecoveryAvoidsUnfinishedReplica(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			b := r.closeWithUnfinishedReplica()
+			if restarts {
+				r.restartAndLeaveSafeMode()
+				r.nodes[0].sendBlockReport(b)
+				r.nodes[1].sendBlockReport(b)
+				r.nodes[2].sendBlockReportInState(dfs.ReplicaRBW, b)
+			}
+
+			reopened, _, err := r.Append(ctx, asUser("root"), "/f", "go-hdfs-1", 0)
+			require.NoError(t, err)
+			require.Nil(t, reopened)
+			require.True(t, r.blocks.AwaitsPipelineReports(b.ID), "the repair must stay due")
+
+			added := r.reportFinalizedReplicas(r.addBlock("/f", "go-hdfs-1", nil), 50)
+			done, err := r.Complete(ctx, asUser("root"), "/f", "go-hdfs-1", &added, 0)
+			require.NoError(t, err)
+			require.True(t, done)
+			require.EqualValues(t, 150, r.stat("/f").Length)
+		})
+	}
+}
+
+func TestAppendWithoutPipelineRecoveryWaitsForLastReport(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		b := r.closeWithUnfinishedReplica()
+		const delay = 100 * time.Millisecond
+		time.AfterFunc(delay, func() { r.nodes[2].sendIncrementalReport(protocol.EventReceived, b) })
+
+		began := time.Now()
+		reopened, _, err := r.Append(ctx, asUser("root"), "/f", "go-hdfs-1", 0)
+		require.NoError(t, err)
+		require.Len(t, reopened.Locs, 3)
+		require.Equal(t, delay, time.Since(began))
+	})
+}
+
+func TestAppendWithPipelineRecoveryWaitsForNoReport(t *testing.T) {
+	for _, holder := range []string{"DFSClient_NONMAPREDUCE_1", protocol.OwnHolderPrefix} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			r.closeWithUnfinishedReplica()
+
+			began := time.Now()
+			reopened, _, err := r.Append(ctx, asUser("root"), "/f", holder, 0)
+			require.NoError(t, err)
+			require.Len(t, reopened.Locs, 3)
+			require.Zero(t, time.Since(began))
+		})
+	}
+}

@@ -34,7 +34,7 @@ func TestNewLeaseIsNotExpired(t *testing.T) {
 			return r.prepareCreateLocked(newCreateRequest("/new", "writer"), 0)
 		},
 		"/old": func(r *request) (op.Op, error) {
-			return r.prepareAppendLocked("/old", "writer", 0)
+			return r.prepareAppendLocked("/old", "writer", 0, false)
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

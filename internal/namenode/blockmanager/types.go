@@ -145,7 +145,8 @@ type Config struct {
 	DelaysRepairs bool
 
 	// OnFinalized is called with the Manager's lock held when a block that is under construction or
-	// committed gets a finalized replica. It must not block or call the Manager.
+	// committed gets a finalized replica, and when a complete block gets the last report of its
+	// pipeline. It must not block or call the Manager.
 	OnFinalized func(dfs.BlockID)
 }
 

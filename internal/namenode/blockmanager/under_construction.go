@@ -600,6 +600,15 @@ func (m *Manager) trackUnfinishedReplica(
 	}
 }
 
+// AwaitsPipelineReports reports whether a block is complete, but has a replica that its DataNode
+// has yet to report as finalized.
+func (m *Manager) AwaitsPipelineReports(id dfs.BlockID) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	open := m.open[id]
+	return open != nil && open.complete
+}
+
 // stopAwaitingReplica stops expecting storage s to report its replica of a complete block.
 func (m *Manager) stopAwaitingReplica(id dfs.BlockID, record *blockRecord, s *storage) {
 	if record.flags&flagOpen == 0 {
@@ -608,8 +617,13 @@ func (m *Manager) stopAwaitingReplica(id dfs.BlockID, record *blockRecord, s *st
 	open := m.open[id]
 	open.movePipelineTargetToStorage(s)
 	open.removeReplica(s)
-	if len(open.replicas) == 0 {
-		m.removeOpenBlock(id, record)
+	if len(open.replicas) > 0 {
+		return
+	}
+
+	m.removeOpenBlock(id, record)
+	if m.cfg.OnFinalized != nil {
+		m.cfg.OnFinalized(id.Group())
 	}
 }
 
