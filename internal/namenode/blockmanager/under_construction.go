@@ -533,7 +533,12 @@ func (m *Manager) completeBlock(b dfs.Block) {
 		return true
 	})
 
-	if len(open.replicas) > 0 {
+	switch {
+	case len(open.replicas) == 0:
+		m.removeOpenBlock(b.ID, record)
+	case open.complete:
+		// Each close of the file announces the block again, which must not postpone its repair.
+	default:
 		open.complete = true
 		open.completedAt = m.now
 		// Another NameNode may serve the next append.
@@ -544,8 +549,6 @@ func (m *Manager) completeBlock(b dfs.Block) {
 		m.open[b.ID] = open
 		record.flags |= flagOpen
 		m.startPipelineReportTimeout(open)
-	} else {
-		m.removeOpenBlock(b.ID, record)
 	}
 
 	m.recomputeBlockSafeFlag(b.ID, record, true)

@@ -199,6 +199,21 @@ func TestUnfinishedReplicaOfCompleteBlockIsDeletedOnlyAfterATimeout(t *testing.T
 	require.Empty(t, late.disks["DS-1-0"])
 }
 
+// Each close of a file announces its last two blocks as complete, even if they already were.
+func TestRepeatedCompletionDoesNotPostponeRepair(t *testing.T) {
+	w := newCluster(t, 2)
+	b, late := w.createBlockOn(w.nodes[0]), w.nodes[1]
+	w.reportReplica(late.target(0), b, dfs.ReplicaRBW, 0, 5)
+
+	const interval = 6 * time.Second
+	for range w.m.cfg.Repair.PendingTimeout/interval + 1 {
+		w.m.BlockCompleted(w.now, b)
+		w.advanceTime(interval)
+	}
+	require.False(t, w.m.AwaitsPipelineReports(b.ID))
+	w.checkInvariants()
+}
+
 func TestTargetThatNeverReportsIsForgotten(t *testing.T) {
 	for _, inPipeline := range []bool{false, true} {
 		w := newCluster(t, 1)
