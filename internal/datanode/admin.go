@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/wire/netlimit"
 )
 
@@ -30,7 +31,7 @@ func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, error) {
 		return 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %s:%s", poolID, b)
 	case err != nil:
 		return 0, err
-	case replica.State == dfs.ReplicaRWR:
+	case blockrecovery.StateAsEvidence(replica.State, replica.Corrupt) == dfs.ReplicaRWR:
 		return 0, dfs.Errorf(dfs.Unavailable,
 			"Replica %s:%s is waiting to be recovered, so its length is unknown", poolID, b)
 	}

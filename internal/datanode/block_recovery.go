@@ -51,7 +51,9 @@ func (dn *DataNode) InitRecovery(
 	if err != nil {
 		return nil, err
 	}
-	return &protocol.Replica{Block: replica.Block, State: replica.State, Cut: replica.Cut}, nil
+
+	state := blockrecovery.StateAsEvidence(replica.State, replica.Corrupt)
+	return &protocol.Replica{Block: replica.Block, State: state, Cut: replica.Cut}, nil
 }
 
 // UpdateReplica truncates and finalizes a replica under recovery, and reports it to the NameNodes.

@@ -174,6 +174,7 @@ func (m *Manager) addMemberToEvidence(evidence *RecoveryEvidence, open *openBloc
 		if newest.state == dfs.ReplicaRUR || mayHaveGrown {
 			replica.State = dfs.ReplicaRBW
 		}
+		replica.State = blockrecovery.StateAsEvidence(replica.State, newest.corrupt)
 		if replica.State != dfs.ReplicaRBW && newest.length >= 0 {
 			replica.Block.Length = newest.length
 		}

@@ -8,6 +8,10 @@
 // any other replica was read from a disk after a crash, which may have lost writes or come back
 // with older contents. Without a witness, only the longest replica of all members is safe.
 //
+// A finalized replica has been synced, so it stays a witness after a crash. But a faulty disk can
+// shorten it, and a recovery that trusted it would have the intact replicas deleted. Unless all
+// members show their replicas, its length is therefore a proof only with a second source.
+//
 // A recovery waits for a silent member only until it is stale. The length is then unproven: every
 // member has the synced bytes, and a longer replica is kept if it returns.
 //
@@ -16,8 +20,6 @@
 package blockrecovery
 
 import (
-	"slices"
-
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 )
@@ -63,10 +65,26 @@ func (e *Evidence) IsIncomplete() bool { return e.Absent+e.Stale > 0 || e.Unlist
 // That is no reason to wait, but no proof either: the member may be running without one of its
 // disks.
 func (e *Evidence) MayHideLongerReplica() bool {
-	isIntactWitness := func(r protocol.Replica) bool {
-		return IsWitness(r, e.Block) && r.Block.Length >= e.LoggedLength()
+	return e.Empty > 0 && !e.Exact && !e.hasReliableWitness()
+}
+
+// hasReliableWitness reports whether the witnesses have every acknowledged byte, even if the disk of
+// one has lost synced data. The length of a replica that is being written is in memory. That of a
+// finalized one must be confirmed by the binding length, or by a second finalized replica.
+func (e *Evidence) hasReliableWitness() bool {
+	finalized := 0
+	for _, r := range e.Replicas {
+		if !IsWitness(r, e.Block) || r.Block.Length < e.LoggedLength() {
+			continue
+		}
+
+		hasBindingLength := r.Block.Length == e.Block.Length && e.Block.Length > 0
+		if r.State == dfs.ReplicaRBW || hasBindingLength {
+			return true
+		}
+		finalized++
 	}
-	return e.Empty > 0 && !e.Exact && !slices.ContainsFunc(e.Replicas, isIntactWitness)
+	return finalized >= 2
 }
 
 // LoggedLength returns the block's length in the edit log, whether it is binding or not.
@@ -172,12 +190,22 @@ func Decide(e Evidence) Decision {
 	case e.Exact:
 		return Decision{Verdict: Recover, Length: e.Block.Length}
 	case witnessed || !silent:
-		return Decision{Verdict: Recover, Length: length}
+		return Decision{Verdict: Recover, Length: length, Unproven: silent && !e.hasReliableWitness()}
 	case e.GiveUp, e.Absent == 0 && hasResponse:
 		// Nobody is worth waiting for, but a silent member may still have a longer replica.
 		return Decision{Verdict: Recover, Length: length, Unproven: true}
 	}
 	return Decision{Verdict: Wait}
+}
+
+// StateAsEvidence returns the state in which a replica counts in a recovery and for readers. The
+// length of a finalized replica is that of its file, so a corrupt one counts as RWR, like a replica
+// that has been through a crash.
+func StateAsEvidence(state dfs.ReplicaState, isCorrupt bool) dfs.ReplicaState {
+	if state == dfs.ReplicaFinalized && isCorrupt {
+		return dfs.ReplicaRWR
+	}
+	return state
 }
 
 // IsWitness reports whether replica r must have every acknowledged byte of the logged block b.

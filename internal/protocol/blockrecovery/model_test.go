@@ -14,8 +14,8 @@ import (
 )
 
 // This file checks the recovery protocol by visiting every state of a model with up to three
-// DataNodes. The writer may rebuild its pipeline once, DataNodes crash, restart or lose their volume,
-// and two recoveries overlap.
+// DataNodes. The writer may rebuild its pipeline once, DataNodes crash, restart, lose their volume
+// or run without it, a disk shortens a finalized replica, and two recoveries overlap.
 //
 // The evidence is collected as a primary DataNode does it, from responses that are given at
 // different times, and from the incarnations in the edit log. A member that has not responded is
@@ -90,6 +90,8 @@ type model struct {
 	// hasSynced is set once the writer's first flush has reached the NameNode. That follows an
 	// acknowledgement by all members, and is refused once a recovery has begun.
 	hasSynced bool
+	// hasLostSyncedBytes is set once a disk has shortened a finalized replica. That happens once.
+	hasLostSyncedBytes bool
 }
 
 // checker explores the model for one way to collect evidence, and one decision function.
@@ -190,6 +192,13 @@ func (c *checker) stepFaults(m model, i int) {
 			n.length--
 		}
 	}
+	if n.state == dfs.ReplicaFinalized && n.length > 0 && !m.hasLostSyncedBytes {
+		damaged := m
+		damaged.nodes[i].length--
+		damaged.hasLostSyncedBytes = true
+		damaged.owed = min(m.owed, damaged.longestMember())
+		c.visit("lose synced bytes", damaged)
+	}
 	if c.mayLackReplicas {
 		n.replicaModel, n.hasNewIncarnation = replicaModel{}, true
 		m.owed = min(m.owed, m.longestMember())
@@ -216,12 +225,18 @@ func (c *checker) collectEvidence(m *model, r uint8, isOverdue bool) Evidence {
 func (c *checker) stepRecovery(m model, r uint8) {
 	id, recovery := firstRecovery+r, m.recoveries[r]
 	for i, n := range m.nodes {
+		mayRespond := n.isMember && !recovery.isDecided && !n.answers[r].isGiven
+		if next := m; mayRespond && c.mayLackReplicas && n.stamp != 0 && !n.isWritable {
+			next.nodes[i].answers[r] = answerModel{isGiven: true}
+			c.visit("respond without the volume", next)
+		}
+
 		switch next := m; {
 		case !n.isMember:
-		case !recovery.isDecided && !n.answers[r].isGiven && n.stamp == 0: // there is nothing to fence
+		case mayRespond && n.stamp == 0: // there is nothing to fence
 			next.nodes[i].answers[r] = answerModel{isGiven: true, hasLostNothing: !n.hasNewIncarnation}
 			c.visit("respond without a replica", next)
-		case !recovery.isDecided && !n.answers[r].isGiven && max(n.promise, n.stamp) < id:
+		case mayRespond && max(n.promise, n.stamp) < id:
 			next.nodes[i].promise, next.nodes[i].isWritable = id, false
 			next.nodes[i].answers[r] = answerModel{replicaModel: n.replicaModel, isGiven: true}
 			c.visit("respond", next)
@@ -238,12 +253,13 @@ func (c *checker) stepRecovery(m model, r uint8) {
 		return
 	}
 	for _, isOverdue := range []bool{false, true} {
-		d, next := c.decide(c.collectEvidence(&m, r, isOverdue)), m
+		evidence := c.collectEvidence(&m, r, isOverdue)
+		d, next := c.decide(evidence), m
 		for i := range next.nodes {
 			next.nodes[i].answers[r] = answerModel{}
 		}
 		if d.Verdict != Wait {
-			next.recoveries[r] = recoveryModel{true, d.Unproven, uint8(d.Length)}
+			next.recoveries[r] = recoveryModel{true, d.Unproven || evidence.MayHideLongerReplica(), uint8(d.Length)}
 			c.visit("decide", next)
 		}
 	}
@@ -328,6 +344,9 @@ func TestModelRefutesWeakerRules(t *testing.T) {
 			}
 		},
 		"a stale member has nothing": func(e *Evidence) { e.Stale = 0 },
+		"one finalized replica is a proof": func(e *Evidence) {
+			e.Replicas = slices.Repeat(e.Replicas, 2)
+		},
 		"any finalized replica is a witness": func(e *Evidence) {
 			for i := range e.Replicas {
 				e.Replicas[i].Block.GenStamp = e.Block.GenStamp
@@ -350,8 +369,8 @@ func TestModelRefutesWeakerEvidence(t *testing.T) {
 			r.HasLostNothing = true
 			return e.AddResponse(r)
 		},
-		"an overdue member has no replica": func(e *Evidence, r Response) bool {
-			r.IsSilent = r.IsSilent && !r.IsOverdue
+		"a member without a replica hides none": func(e *Evidence, r Response) bool {
+			defer func() { e.Empty = 0 }()
 			return e.AddResponse(r)
 		},
 		"the incarnation also speaks for an earlier pipeline": func(e *Evidence, r Response) bool {

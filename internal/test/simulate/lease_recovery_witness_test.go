@@ -3,7 +3,9 @@ package simulate
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -116,6 +118,64 @@ func TestRecoveryWithoutWitnessLeavesOutUnreachableMember(t *testing.T) {
 			time.Sleep(15 * time.Second)
 			require.NotContains(s.t, s.runFsck(), "UNPROVEN")
 		})
+	}
+}
+
+// The writer has filled and synced a block, but has not told the NameNode. One of the two replicas
+// then loses synced bytes, and the other is away during the recovery.
+func TestShortenedFinalizedReplicaProvesNoLength(t *testing.T) {
+	const metaHeader, checksum = 7, 4
+	for name, left := range map[string]struct{ data, meta int64 }{
+		"corrupt":   {0, 0},
+		"empty":     {0, metaHeader},
+		"unnoticed": {1024, metaHeader + 2*checksum},
+	} {
+		for _, runsWithoutVolume := range []bool{false, true} {
+			runRecoveryTest(t, name, withDefaultTimers(2, 2), func(s *recoveryFixture) {
+				withoutReplica := s.cloneDataNodeDisk(1)
+				s.createOrAppendFile()
+				s.writeAndSync(BlockSize, false)
+				time.Sleep(5 * time.Second) // the write-ahead log is checkpointed
+				s.killWriter()
+				s.killNodes(s.DataNodes...)
+				intact := s.cloneDataNodeDisk(1)
+
+				s.truncateFinalizedReplicas(s.DataNodes[0], left.data, left.meta)
+				s.restartNodes(s.DataNodes[0])
+				if runsWithoutVolume {
+					s.restartDataNodeWithOldDisk(1, withoutReplica)
+				} else if name == "corrupt" {
+					_, err := readFile(s.ctx, s.client, "/f")
+					require.ErrorContains(s.t, err, "Cannot obtain block length")
+				}
+				require.True(s.t, s.recoverLease(time.Minute))
+
+				s.killNodes(s.DataNodes[1])
+				s.restartDataNodeWithOldDisk(1, intact)
+				time.Sleep(time.Minute)
+				require.Contains(s.t, s.runFsck(), fmt.Sprintf("has %d more", BlockSize-left.data))
+			})
+		}
+	}
+}
+
+// truncateFinalizedReplicas gives the data and meta files on a dead DataNode the given sizes.
+func (f *recoveryFixture) truncateFinalizedReplicas(n *Node, dataSize, metaSize int64) {
+	disk := n.Disks[0]
+	names := disk.listFiles(func(name string) bool {
+		replica, ok := parseReplicaPath(name)
+		return ok && replica.finalized
+	})
+	require.NotEmpty(f.t, names)
+
+	for _, name := range names {
+		size := dataSize
+		if strings.HasSuffix(name, ".meta") {
+			size = metaSize
+		}
+		file, err := disk.Current().OpenWrite(name)
+		require.NoError(f.t, err)
+		require.NoError(f.t, errors.Join(file.Truncate(size), file.Sync(), file.Close()))
 	}
 }
 
