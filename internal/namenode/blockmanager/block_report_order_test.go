@@ -61,10 +61,10 @@ func TestDelayedReceivingBlockReportIsIgnored(t *testing.T) {
 	w.checkInvariants()
 }
 
-// The NameNode waits five minutes for a pipeline DataNode that has reported the replica as being
-// written, and 30 s for one that has reported nothing.
+// The NameNode waits for the stale interval, whether or not a DataNode of the pipeline has reported
+// the replica as being written.
 func TestUnreportedPipelineReplicasTimeOut(t *testing.T) {
-	for begun, wait := range map[bool]time.Duration{false: 30 * time.Second, true: 5 * time.Minute} {
+	for _, begun := range []bool{false, true} {
 		w := newCluster(t, 5)
 		b, targets := w.allocateBlock(3)
 		w.storeAndReportReplica(targets[0], b)
@@ -72,10 +72,12 @@ func TestUnreportedPipelineReplicasTimeOut(t *testing.T) {
 			w.sendIncrementalReport(w.nodeByUUID(targets[1].Node.UUID), targets[1].Storage, protocol.EventReceiving, b)
 		}
 		w.completeBlock(b)
-		w.advanceTime(wait - 5*time.Second)
+
+		w.advanceTime(w.m.cfg.Liveness.Stale - 5*time.Second)
 		require.Len(t, w.nodesWithReplica(b), 1,
 			"no repair may start while pipeline reports are awaited")
-		w.waitForRepairs()
+
+		w.advanceTime(w.m.cfg.Liveness.Stale)
 		require.Len(t, w.nodesWithReplica(b), 3)
 		require.Zero(t, w.m.Stats(w.now).Blocks.UnderConstruction)
 		w.checkInvariants()

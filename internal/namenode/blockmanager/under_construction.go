@@ -32,7 +32,6 @@ type openBlock struct {
 	offered       []string
 	secondChances map[string]secondChances // by the UUID of a DataNode that the writer has excluded
 	complete      bool
-	completedAt   time.Time
 	openedBy      protocol.CallID // see RecordOpeningCall
 	finishedAs    dfs.Block       // see RecordPendingClose
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
@@ -540,7 +539,6 @@ func (m *Manager) completeBlock(b dfs.Block) {
 		// Each close of the file announces the block again, which must not postpone its repair.
 	default:
 		open.complete = true
-		open.completedAt = m.now
 		// Another NameNode may serve the next append.
 		open.openedBy, open.finishedAs = protocol.CallID{}, dfs.Block{}
 		m.withdrawRecoveryOffers(open, nil)
@@ -581,7 +579,7 @@ func (m *Manager) trackUnfinishedReplica(
 ) {
 	open := m.open[b.ID]
 	if open == nil {
-		open = &openBlock{id: b.ID, complete: true, completedAt: m.now}
+		open = &openBlock{id: b.ID, complete: true}
 		m.open[b.ID] = open
 		record.flags |= flagOpen
 		m.startPipelineReportTimeout(open)
@@ -631,23 +629,10 @@ func (m *Manager) stopAwaitingReplica(id dfs.BlockID, record *blockRecord, s *st
 }
 
 // expireUnreportedReplicas stops waiting for pipeline replicas that were not reported in time.
-//
-// A DataNode that has reported the block's generation stamp took part in the write and gets
-// Repair.PendingTimeout. Any other gets only Liveness.Stale, because the writer has probably
-// dropped it from the pipeline without this NameNode's knowledge.
+// They serve no reader, so they may delay a repair only as long as a silent DataNode may.
 func (m *Manager) expireUnreportedReplicas(id dfs.BlockID) {
 	open := m.open[id]
 	record := m.replicas.lookupRecord(id)
-	meta, _ := m.src.Block(id)
-
-	isWriting := func(replica openReplica) bool {
-		return replica.reported && replica.genStamp == meta.GenStamp && !replica.storage.Lost
-	}
-	mayWait := m.now.Sub(open.completedAt) < m.cfg.Repair.PendingTimeout
-	if mayWait && slices.ContainsFunc(open.replicas, isWriting) {
-		m.startPipelineReportTimeout(open)
-		return
-	}
 
 	m.removeOpenBlock(id, record)
 	for _, replica := range open.replicas {

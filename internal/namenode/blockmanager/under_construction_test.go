@@ -27,8 +27,7 @@ func (tc *testCluster) listExpectedNodes(id dfs.BlockID) (indexes []int) {
 }
 
 func TestMismatchedReplicaOfCompletedBlockBecomesStale(t *testing.T) {
-	cfg := newCluster(t, 0).m.cfg
-	short, long := cfg.Liveness.Stale, cfg.Repair.PendingTimeout
+	stale := newCluster(t, 0).m.cfg.Liveness.Stale
 	for _, c := range []struct {
 		state dfs.ReplicaState
 		newer int
@@ -40,9 +39,9 @@ func TestMismatchedReplicaOfCompletedBlockBecomesStale(t *testing.T) {
 		{dfs.ReplicaFinalized, 0, -1, 0, 0},
 		{dfs.ReplicaFinalized, 1, 0, 0, 0},
 		{dfs.ReplicaRBW, 1, 0, 0, 0},
-		{dfs.ReplicaRBW, 0, 0, long, long},
-		{dfs.ReplicaRBW, -1, 0, short, 0},
-		{dfs.ReplicaFinalized, -1, 0, short, 0},
+		{dfs.ReplicaRBW, 0, 0, stale, stale},
+		{dfs.ReplicaRBW, -1, 0, stale, 0},
+		{dfs.ReplicaFinalized, -1, 0, stale, 0},
 	} {
 		for inPipeline, wait := range map[bool]time.Duration{true: c.inPipeline, false: c.outside} {
 			w := newCluster(t, 1)
@@ -193,7 +192,7 @@ func TestUnfinishedReplicaOfCompleteBlockIsDeletedOnlyAfterATimeout(t *testing.T
 	b, late := w.createBlockOn(w.nodes[0]), w.nodes[1]
 	w.reportReplica(late.target(0), b, dfs.ReplicaRBW, 0, 5)
 	w.checkInvariants()
-	w.advanceTime(w.m.cfg.Repair.PendingTimeout - 3*time.Second)
+	w.advanceTime(w.m.cfg.Liveness.Stale - 3*time.Second)
 	require.Len(t, late.disks["DS-1-0"], 1)
 	w.waitForRepairs()
 	require.Empty(t, late.disks["DS-1-0"])
@@ -206,7 +205,7 @@ func TestRepeatedCompletionDoesNotPostponeRepair(t *testing.T) {
 	w.reportReplica(late.target(0), b, dfs.ReplicaRBW, 0, 5)
 
 	const interval = 6 * time.Second
-	for range w.m.cfg.Repair.PendingTimeout/interval + 1 {
+	for range w.m.cfg.Liveness.Stale/interval + 1 {
 		w.m.BlockCompleted(w.now, b)
 		w.advanceTime(interval)
 	}
