@@ -179,6 +179,8 @@ func (r *request) chooseBlockTargetsLocked(
 		NoLocal:  req.Flags&protocol.AddBlockNoLocalWrite != 0,
 		Exclude:  req.Exclude,
 		Favored:  req.Favored,
+
+		OmitMissing: !recoversPipeline(req.Holder),
 	}
 	targets := n.blocks.ChooseTargets(placement)
 

@@ -31,6 +31,14 @@ import (
 //
 // Redoubt's client needs none of this; see client/pipeline_replacement.go.
 
+// recoversPipeline reports whether a lease holder is known to go on when a DataNode of its pipeline
+// fails. Hadoop's client and Redoubt's do. colinmarc/hdfs never does, and hdfs-native gives up if a
+// pipeline can't be set up. Such writers get pipelines that are shorter, but more likely to work:
+//
+//	addBlock   leaves out a DataNode that seems to have just failed, if two others remain
+//	append     starts a new block if a replica of the last one may be unfinished
+func recoversPipeline(holder string) bool { return strings.HasPrefix(holder, "DFSClient_") }
+
 // dataNodePollInterval is how often a call that waits for a DataNode checks its state.
 const dataNodePollInterval = 100 * time.Millisecond
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/netip"
 	"strconv"
-	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
@@ -359,11 +358,12 @@ func (r *request) prepareAppendLocked(
 			"so the bytes would not be encrypted.", path)
 	}
 
-	last, ok := r.n.ns.LastBlock(file.ID)
-	newBlock := flags&protocol.CreateFlagNewBlock != 0 ||
-		(ok && !r.n.canAppendAtOffsetLocked(file, last, holder)) ||
-		(hasWaited && r.n.mayStallOnUnfinishedReplica(last.ID, holder)) ||
-		r.n.ns.SnapshotRequiresAppendToNewBlock(file.ID)
+	last, hasLast := r.n.ns.LastBlock(file.ID)
+	isRequested := flags&protocol.CreateFlagNewBlock != 0
+	isMisaligned := hasLast && !r.n.canAppendAtOffsetLocked(file, last, holder)
+	isUnfinished := hasWaited && r.n.mayStallOnUnfinishedReplica(last.ID, holder)
+	newBlock := isRequested || isMisaligned || isUnfinished || r.n.ns.SnapshotRequiresAppendToNewBlock(file.ID)
+
 	var pipeline []blockrecovery.Member
 	if !newBlock {
 		if err := r.checkLastBlockReplicatedLocked(file, path, holder); err != nil {
@@ -388,11 +388,12 @@ func (r *request) prepareAppendLocked(
 //
 // If a DataNode crashes, colinmarc/hdfs closes the file without recovering the pipeline, so the
 // DataNodes downstream keep unfinished replicas with the block's generation stamp. The NameNode
-// can't tell those from replicas whose reports are late. Hadoop's client and Redoubt's would drop
-// such a DataNode from an append. Others would fail, and each attempt would postpone the repair.
+// can't tell those from replicas whose reports are late. A writer that recovers its pipeline would
+// drop such a DataNode from an append. Others would fail, and each attempt would postpone the
+// repair. Nor can the NameNode leave the replica out: those writers keep the generation stamp, so
+// it would pass for a witness of the append.
 func (n *NameNode) mayStallOnUnfinishedReplica(block dfs.BlockID, holder string) bool {
-	recoversPipeline := strings.HasPrefix(holder, "DFSClient_")
-	return !recoversPipeline && n.blocks.AwaitsPipelineReports(block)
+	return !recoversPipeline(holder) && n.blocks.AwaitsPipelineReports(block)
 }
 
 // waitForLastBlockReplicas waits at most Files.AddBlockWait for a file's last block to be ready for

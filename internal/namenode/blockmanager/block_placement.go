@@ -94,6 +94,13 @@ func (m *Manager) chooseTargetsForRequest(req *PlaceRequest, allowDown bool) []p
 		chosen = p.chooseTargets(req.Count)
 	}
 
+	if req.OmitMissing {
+		isMissing := func(s *storage) bool { return m.isMissing(s.Node) }
+		if present := slices.DeleteFunc(slices.Clone(chosen), isMissing); len(present) >= max(2, req.MinCount) {
+			chosen = present
+		}
+	}
+
 	start := p.writer
 	if len(req.Existing) > 0 && len(p.chosen) > 0 {
 		start = p.chosen[0].node

@@ -117,6 +117,9 @@ type PlaceRequest struct {
 	Striped bool
 	// NoHadoop excludes Hadoop's DataNodes.
 	NoHadoop bool
+	// OmitMissing leaves out of a replicated block's pipeline the DataNodes that seem to have just
+	// failed, even if nothing replaces them, as long as two others and MinCount remain.
+	OmitMissing bool
 
 	eligible func(*planner.Node) bool // if set, restricts the targets of a replicated block
 }
