@@ -26,12 +26,17 @@ func (dn *DataNode) CheckSuperuser(caller *protocol.Caller, _ string) error {
 // dfs.Unavailable if the replica may have lost writes.
 func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, error) {
 	replica, err := dn.state.store.LookupAsReported(b)
+	mayHaveLostWrites := blockrecovery.StateAsEvidence(replica.State, replica.Corrupt) == dfs.ReplicaRWR
+
+	// An open block group has no acknowledged bytes, so a doubt about it must fail no reader.
+	isDispensable := b.ID.IsStriped() && (err != nil || mayHaveLostWrites)
+
 	switch {
-	case dfs.Is(err, dfs.ReplicaNotFound), poolID != dn.state.cluster.PoolID:
+	case dfs.Is(err, dfs.ReplicaNotFound), poolID != dn.state.cluster.PoolID, isDispensable:
 		return 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %s:%s", poolID, b)
 	case err != nil:
 		return 0, err
-	case blockrecovery.StateAsEvidence(replica.State, replica.Corrupt) == dfs.ReplicaRWR:
+	case mayHaveLostWrites:
 		return 0, dfs.Errorf(dfs.Unavailable,
 			"Replica %s:%s is waiting to be recovered, so its length is unknown", poolID, b)
 	}

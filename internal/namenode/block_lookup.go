@@ -8,7 +8,7 @@ import (
 )
 
 // LocateBlock returns the DataNodes that a reader of a block or an internal block would try, in
-// order. For a block under construction, they include every member of its pipeline. It is for
+// order. For a block under construction, they are those that it must ask for the length. It is for
 // in-process callers: it checks no permission, and also works on a standby.
 func (n *NameNode) LocateBlock(id dfs.BlockID) []dfs.DataNodeID {
 	n.nsMu.RLock()
@@ -19,7 +19,7 @@ func (n *NameNode) LocateBlock(id dfs.BlockID) []dfs.DataNodeID {
 	b, ok := n.ns.Block(id)
 	isBeingWritten := ok && b.State != protocol.BlockCompleted && b.State != protocol.BlockCommitted
 	if isBeingWritten && !id.IsStriped() {
-		n.addMissingPipelineMembersLocked(&located, b.File)
+		n.chooseMembersToAskLocked(&located, b)
 	}
 
 	nodes := make([]dfs.DataNodeID, len(located.Locs))

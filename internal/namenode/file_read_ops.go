@@ -360,21 +360,46 @@ func (r *request) locateBlocksLocked(
 		located.Last.Length = lastLength
 	}
 
-	if !located.LastComplete && last.State == protocol.BlockUnderConstruction && last.EC == nil {
-		r.n.addMissingPipelineMembersLocked(located.Last, last.File)
+	switch {
+	case located.LastComplete || last.State != protocol.BlockUnderConstruction:
+	case last.EC != nil:
+		omitSuspectLocations(located.Last)
+	default:
+		r.n.chooseMembersToAskLocked(located.Last, last)
 	}
 	return located
 }
 
-// addMissingPipelineMembersLocked appends the members of a file's pipeline that its last block's
-// locations lack. A reader takes the block for empty if no location has a replica, so it must also
-// ask the members that are dead or have not registered.
-func (n *NameNode) addMissingPipelineMembersLocked(last *dfs.LocatedBlock, file dfs.InodeID) {
-	open, _ := n.ns.LookupOpenFile(file)
+// chooseMembersToAskLocked sets the locations of a replicated block under construction to those
+// that a reader must ask for its length.
+//
+// A reader takes the block for empty if every location denies having a replica, and otherwise fails
+// unless one tells the length. So it must also ask the members that are dead or have not
+// registered, which may have flushed bytes. But if others can prove that the block is empty, it
+// asks only those. A block that was never written would otherwise hide the whole file.
+func (n *NameNode) chooseMembersToAskLocked(located *dfs.LocatedBlock, last op.BlockInfo) {
+	open, _ := n.ns.LookupOpenFile(last.File)
 	for _, member := range n.blocks.LocatePipeline(open.Pipeline) {
 		isMember := func(l dfs.ReplicaLoc) bool { return l.Node.UUID == member.Node.UUID }
-		if member.Node.UUID != "" && !slices.ContainsFunc(last.Locs, isMember) {
-			last.Locs = append(last.Locs, member)
+		if member.Node.UUID != "" && !slices.ContainsFunc(located.Locs, isMember) {
+			located.Locs = append(located.Locs, member)
+		}
+	}
+
+	if evidence := n.leases.collectEvidenceLocked(last); evidence.SeemsUnwritten() {
+		located.Locs = slices.DeleteFunc(located.Locs, func(l dfs.ReplicaLoc) bool {
+			return !slices.Contains(evidence.EmptyWitnesses, l.Node.UUID)
+		})
+	}
+}
+
+// omitSuspectLocations removes the DataNodes that may not answer from a block group under
+// construction. The group has no acknowledged bytes, but Hadoop's client asks for its length too.
+func omitSuspectLocations(group *dfs.LocatedBlock) {
+	for i, loc := range slices.Backward(group.Locs) {
+		if loc.Suspect {
+			group.Locs = slices.Delete(group.Locs, i, i+1)
+			group.Indices = slices.Delete(group.Indices, i, i+1)
 		}
 	}
 }

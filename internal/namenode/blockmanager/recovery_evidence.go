@@ -31,6 +31,9 @@ type RecoveryEvidence struct {
 	Pipeline []blockrecovery.Member
 	// Awaited has the addresses of the absent and stale members, as far as they are known.
 	Awaited []string
+	// EmptyWitnesses has the UUIDs of the members that a reader should ask about a block that seems
+	// unwritten. Each of them alone can prove that the block is empty. It is nil for other blocks.
+	EmptyWitnesses []string
 	// members lists the members that a recovery can ask. It overlaps with the absent ones, because
 	// a DataNode can respond before it has sent its block reports.
 	members []recoveryMember
@@ -44,6 +47,8 @@ type recoveryMember struct {
 	pending bool              // the DataNode may not have reported its replica yet
 	// incarnation is the logged one, if the DataNode has not reported a replica.
 	incarnation uint64
+	// hasLoggedIncarnation is set if the DataNode has lost nothing since the pipeline was logged.
+	hasLoggedIncarnation bool
 }
 
 // MayMemberReturn reports whether a member that does not respond has yet to be declared dead.
@@ -62,6 +67,10 @@ func (e *RecoveryEvidence) HasWitness() bool {
 		return blockrecovery.IsWitness(r, e.Block)
 	})
 }
+
+// SeemsUnwritten reports whether the writer has yet to set up the pipeline of a new block, or has
+// failed to. Reports may be on the way, so only the EmptyWitnesses can tell for certain.
+func (e *RecoveryEvidence) SeemsUnwritten() bool { return len(e.EmptyWitnesses) > 0 }
 
 // CollectRecoveryEvidence returns the state of the members of an incomplete block's pipeline. A
 // replica that is being written is given the logged length, because DataNodes do not report its
@@ -111,7 +120,37 @@ func (m *Manager) collectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
 		evidence.Flushed = b.Length
 		evidence.Block.Length -= b.Unsynced
 	}
+
+	evidence.EmptyWitnesses = m.chooseEmptyWitnesses(evidence, open)
 	return evidence
+}
+
+// chooseEmptyWitnesses returns RecoveryEvidence.EmptyWitnesses.
+func (m *Manager) chooseEmptyWitnesses(evidence *RecoveryEvidence, open *openBlock) (uuids []string) {
+	// A DataNode that is out of contact may have restarted without this NameNode's knowledge.
+	var witnesses []recoveryMember
+	for _, member := range evidence.members {
+		isInContact := !m.cluster.IsOutOfContact(member.storage.Node)
+		if isInContact && member.replica != nil && evidence.CanProveEmpty(member.hasLoggedIncarnation) {
+			witnesses = append(witnesses, member)
+		}
+	}
+
+	// No byte is sent until every member has created its replica.
+	lacksReplica := func(member recoveryMember) bool { return member.incarnation != 0 }
+	hasBytes := func(replica openReplica) bool { return replica.reported && replica.length != 0 }
+	if !slices.ContainsFunc(witnesses, lacksReplica) || slices.ContainsFunc(open.replicas, hasBytes) {
+		return nil
+	}
+
+	// A reader fails unless all of them answer, and one without a volume can't rule out a replica.
+	isLikelyToAnswer := func(member recoveryMember) bool {
+		return !m.isMissing(member.storage.Node) && member.storage.node.failedVolumes == 0
+	}
+	for _, member := range preferMembers(witnesses, isLikelyToAnswer) {
+		uuids = append(uuids, member.storage.node.ID.UUID)
+	}
+	return uuids
 }
 
 // findMember returns the index of n in a pipeline, or -1.
@@ -160,6 +199,7 @@ func (m *Manager) addMemberToEvidence(evidence *RecoveryEvidence, open *openBloc
 	}
 
 	hasLostNothing := member.Incarnation == n.incarnation
+	entry.hasLoggedIncarnation = hasLostNothing && member.Incarnation != 0
 	if member.Incarnation == 0 {
 		hasLostNothing = newest.target && !newest.reported
 	}

@@ -114,6 +114,10 @@ func (l *Listener) getReplicaVisibleLength(
 	block := hdfsconv.ExtendedBlockFromProto(req.Block)
 	nodes := l.cfg.Cluster.LocateBlock(block.ID)
 	replica, err := l.findVisibleReplica(ctx, nodes, c.Caller.User, req.Block.GetPoolId(), block)
+	if err != nil && block.ID.IsStriped() {
+		// An open block group has no acknowledged bytes, so a DataNode that is down must fail no reader.
+		err = dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %s: %v", block, err)
+	}
 	return &hdfspb.GetReplicaVisibleLengthResponse{Length: new(uint64(replica.length))}, err
 }
 

@@ -318,17 +318,39 @@ func TestWriteWithoutStorageIDGoesToTheOnlyPossibleDataNode(t *testing.T) {
 }
 
 // A reader takes a block for empty if no DataNode has it.
+// askVisibleLength asks the relay for the length of a block, and returns the error.
+func (f *fixture) askVisibleLength(b dfs.Block) error {
+	req := &hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(f.file.PoolID, b)}
+	body, err := req.MarshalVT()
+	require.NoError(f.t, err)
+	_, err = call(f.t, f.addr, "ann", hdfspb.ClientDatanodeProtocol, "getReplicaVisibleLength", body)
+	return err
+}
+
 func TestMissingReplicaIsReportedOnlyIfAllDataNodesAgree(t *testing.T) {
 	f := newFixture(t, 100)
-	q, locs := f.addBlock("/new")
-	body, err := (&hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(q.Block.PoolID, q.Block.Block)}).MarshalVT()
-	require.NoError(t, err)
-	_, err = call(t, f.addr, "ann", hdfspb.ClientDatanodeProtocol, "getReplicaVisibleLength", body)
-	require.ErrorContains(t, err, "ReplicaNotFoundException")
-	f.kill(slices.MaxFunc(locs, func(a, b dfs.ReplicaLoc) int { return strings.Compare(a.Node.UUID, b.Node.UUID) }).Node.UUID)
-	_, err = call(t, f.addr, "ann", hdfspb.ClientDatanodeProtocol, "getReplicaVisibleLength", body)
+	newer := f.file.Block
+	newer.GenStamp++
+	require.ErrorContains(t, f.askVisibleLength(newer), "ReplicaNotFoundException")
+
+	last, _ := f.replica(2)
+	f.kill(last)
+	err := f.askVisibleLength(newer)
 	require.Error(t, err)
 	require.NotContains(t, err.Error(), "ReplicaNotFoundException")
+}
+
+func TestUnwrittenBlockIsEmptyAlthoughADataNodeIsDown(t *testing.T) {
+	f := newFixture(t, 100)
+	q, locs := f.addBlock("/new")
+	f.kill(locs[0].Node.UUID)
+
+	isOmitted := func() bool { return len(f.LocateBlock(q.Block.ID)) == 2 }
+	require.Eventually(t, isOmitted, time.Minute, 10*time.Millisecond)
+	require.ErrorContains(t, f.askVisibleLength(q.Block.Block), "ReplicaNotFoundException")
+
+	// No DataNode has the first internal block of this group.
+	require.ErrorContains(t, f.askVisibleLength(dfs.Block{ID: 1 << 63}), "ReplicaNotFoundException")
 }
 
 func TestClientCannotChooseWhereTheClusterConnects(t *testing.T) {

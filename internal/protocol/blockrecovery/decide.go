@@ -100,10 +100,17 @@ type Response struct {
 	HasLostNothing bool
 }
 
-// AddResponse adds a member's response to e. It reports whether that has added a replica.
+// CanProveEmpty reports whether a member, by saying that it has no replica, proves that no byte of
+// the block has been acknowledged. A recovery or a reader then needs no other member.
 //
 // A member that has lost nothing and has no replica has never received a byte from this pipeline.
-// Unless an earlier pipeline has acknowledged some, it is a witness that the block is empty.
+// An earlier pipeline has logged the bytes that it had acknowledged.
+func (e *Evidence) CanProveEmpty(hasLostNothing bool) bool {
+	return hasLostNothing && e.LoggedLength() == 0
+}
+
+// AddResponse adds a member's response to e. It reports whether that has added a replica. A member
+// that proves the block to be empty counts as a witness with an empty replica.
 func (e *Evidence) AddResponse(r Response) bool {
 	hasUsableReplica := r.Replica != nil &&
 		r.Replica.Block.GenStamp >= e.Block.GenStamp && r.Replica.State <= dfs.ReplicaRWR
@@ -116,7 +123,7 @@ func (e *Evidence) AddResponse(r Response) bool {
 	case hasUsableReplica:
 		e.Replicas = append(e.Replicas, *r.Replica)
 		return true
-	case r.HasLostNothing && e.LoggedLength() == 0:
+	case e.CanProveEmpty(r.HasLostNothing):
 		e.Replicas = append(e.Replicas, protocol.Replica{Block: e.Block, State: dfs.ReplicaRBW})
 		return true
 	default:

@@ -20,6 +20,9 @@ import (
 // The evidence is collected as a primary DataNode does it, from responses that are given at
 // different times, and from the incarnations in the edit log. A member that has not responded is
 // overdue or not, at will, so the model needs no clock.
+//
+// In every state, a reader may ask any one of the members that can prove the block to be empty. It
+// does so before that member can restart.
 
 // The generation stamps of the model. The writer uses the first two.
 const (
@@ -98,7 +101,8 @@ type model struct {
 type checker struct {
 	collect       func(*Evidence, Response) bool
 	decide        func(Evidence) Decision
-	bytes, faults uint8 // upper limits
+	canProveEmpty func(e *Evidence, hasLostNothing bool) bool // the readers' rule; nil for no readers
+	bytes, faults uint8                                       // upper limits
 	members       int
 	// mayLackReplicas lets members begin without a replica, and lose it. That multiplies the states.
 	mayLackReplicas bool
@@ -115,7 +119,15 @@ func (m *model) longestMember() (length uint8) {
 }
 
 // findViolation returns the invariant that m violates, or "".
-func (m *model) findViolation() string {
+func (c *checker) findViolation(m *model) string {
+	logged := &Evidence{Flushed: int64(m.logged)}
+	for _, n := range m.nodes {
+		isAsked := n.isMember && c.canProveEmpty != nil && c.canProveEmpty(logged, !n.hasNewIncarnation)
+		if isAsked && n.stamp < m.stamp && m.acked > 0 {
+			return "a reader takes the block for empty, although a byte was acknowledged"
+		}
+	}
+
 	if m.longestMember() < m.owed {
 		return "the last copy of an acknowledged byte is truncated"
 	}
@@ -300,7 +312,7 @@ func (c *checker) explore() (states int, counterexample string) {
 	seen := map[model]bool{}
 	for i := 0; i < len(queue); i++ {
 		m := queue[i].model
-		if violation := m.findViolation(); violation != "" {
+		if violation := c.findViolation(&m); violation != "" {
 			var steps []string
 			for ; i > 0; i = queue[i].parent {
 				steps = slices.Insert(steps, 0, queue[i].step)
@@ -328,6 +340,7 @@ func TestRecoveryKeepsAcknowledgedBytesInEveryHistory(t *testing.T) {
 		{members: 2, faults: uint8(long.CaseCount(1, 2)), mayLackReplicas: true},
 	} {
 		c.collect, c.decide, c.bytes = (*Evidence).AddResponse, Decide, 1
+		c.canProveEmpty = (*Evidence).CanProveEmpty
 		states, counterexample := c.explore()
 		require.Empty(t, counterexample)
 		t.Logf("%d states", states)
@@ -384,5 +397,19 @@ func TestModelRefutesWeakerEvidence(t *testing.T) {
 		c := checker{collect: collect, decide: Decide, members: 2, bytes: 1, faults: 2, mayLackReplicas: true}
 		_, counterexample := c.explore()
 		require.NotEmpty(t, counterexample, name)
+	}
+}
+
+func TestModelRefutesWeakerRulesForReaders(t *testing.T) {
+	long.SkipIfSampling(t)
+	for name, rule := range map[string]func(*Evidence, bool) bool{
+		"any member will do":           func(e *Evidence, _ bool) bool { return e.LoggedLength() == 0 },
+		"the logged length is ignored": func(_ *Evidence, hasLostNothing bool) bool { return hasLostNothing },
+	} {
+		c := checker{members: 2, bytes: 1, faults: 2, mayLackReplicas: true}
+		c.collect, c.decide, c.canProveEmpty = (*Evidence).AddResponse, Decide, rule
+
+		_, counterexample := c.explore()
+		require.Contains(t, counterexample, "a reader takes the block for empty", name)
 	}
 }
