@@ -107,6 +107,9 @@ func (v *healthView) visitInodeHealth(
 			if health.Open {
 				health.LastBlock = v.leases.checkOpenBlockLocked(ino.ID.WithoutSnapshot())
 			}
+			if ino.ID.InSnapshot() { // its readers take the length from the NameNode
+				health.LastBlock.IsUnavailable = false
+			}
 		}
 
 		if ino.IsFile() && !checker.HasAccess(dfs.Read, &ino) {
@@ -175,6 +178,10 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) pr
 	if _, ok := v.ns.LookupOpenFile(b.File); ok && b.State == protocol.BlockUnderConstruction {
 		evidence := v.leases.collectEvidenceLocked(*b)
 		health.MayHaveData = evidence.IsUnlocated()
+		if evidence.SeemsUnwritten() { // the file needs nothing from the members that are down
+			health.Replicas = dropReplicasOnDownNodes(health.Replicas)
+		}
+
 		decision := blockrecovery.Decide(evidence.Evidence)
 		if decision.Verdict == blockrecovery.Recover && decision.Length < evidence.Flushed {
 			// Flushed bytes are lost, but the rest of the file is intact.

@@ -22,7 +22,13 @@ func (m *leaseManager) checkOpenBlockLocked(file dfs.InodeID) (result protocol.O
 		result.Awaited = describeAwaitedMembers(evidence)
 	}
 
-	if last.EC == nil && last.State == protocol.BlockUnderConstruction {
+	// Readers need no length from the DataNodes of a block group, or of a block being truncated.
+	if last.EC != nil || last.State == protocol.BlockUnderRecovery {
+		return result
+	}
+	result.IsUnavailable = !evidence.IsLengthAvailable()
+
+	if last.State == protocol.BlockUnderConstruction && !evidence.SeemsUnwritten() {
 		_, live := m.blocks.SafeModeCounts()
 		block := protocol.BlockHealth{Replicas: m.blocks.AppendReplicaHealth(nil, last.ID)}
 		result.Replicas = len(evidence.Replicas)
@@ -30,10 +36,7 @@ func (m *leaseManager) checkOpenBlockLocked(file dfs.InodeID) (result protocol.O
 		if available := block.AvailableReplicas(); available < block.ReadableReplicas() {
 			// The evidence includes a member that is down until it is stale.
 			result.Replicas = min(result.Replicas, available)
-			result.IsUnavailable = available == 0
-		} else if available == 0 {
-			// The replicas of dead DataNodes are no longer listed.
-			result.IsUnavailable = evidence.IsUnlocated()
+			result.IsUnavailable = result.IsUnavailable || available == 0
 		}
 	}
 	return result
@@ -96,8 +99,8 @@ func (n *NameNode) addOpenFileProblems(list *health.Problems) {
 		"Start the DataNodes that fs fsck / names, with all their disks mounted. "+
 			"If they are lost, run fs debug forceRecoverLease.")
 	list.AddCount(health.BlocksAtRisk, health.Critical, counts.unavailable,
-		"open file has its last block only on DataNodes or disks that are down",
-		"open files have their last blocks only on DataNodes or disks that are down",
+		"open file can't be read, because its last block needs DataNodes or disks that are down",
+		"open files can't be read, because their last blocks need DataNodes or disks that are down",
 		"Start or reconnect those DataNodes, with all their disks mounted. To list the files, run fs fsck /.")
 	n.addUnprovenLengthProblem(list)
 	list.AddCount(health.BlocksOpenLowRedundancy, health.Warning, counts.underReplicated,

@@ -208,10 +208,11 @@ type OpenBlockHealth struct {
 	// Awaited names the DataNodes that the file's lease recovery is waiting for, or is "".
 	Awaited string
 	// Replicas counts the members that respond and have the block. Expected is how many there
-	// should be, given the number of live DataNodes. Both are 0 for a block group.
+	// should be, given the number of live DataNodes. Both are 0 for a block group, and for a block
+	// that has not been written.
 	Replicas, Expected int
-	// IsUnavailable is set if all members that may have the block are down, dead or without
-	// its volume.
+	// IsUnavailable is set if the members that have the block, or that could tell a reader its
+	// length, are all down, dead or without its volume.
 	IsUnavailable bool
 }
 

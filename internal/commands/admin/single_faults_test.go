@@ -87,7 +87,7 @@ var singleFaults = []singleFault{
 			o.must(o.flush("/f", 1).Abort())
 			killFirstDataNode(o)
 		},
-		code: health.BlocksAtRisk, status: `none possible.*1 open file has its last block only on`,
+		code: health.BlocksAtRisk, status: `none possible.*1 open file can't be read`,
 		fsck: `/f: UNAVAILABLE: 1 block`,
 		follow: func(o *operator) {
 			o.told("Start or reconnect").startDataNode(0)

@@ -38,6 +38,8 @@ type RecoveryEvidence struct {
 	// a DataNode can respond before it has sent its block reports.
 	members []recoveryMember
 	stale   []*storage // the volumes of the members whose DataNode is stale, but not dead
+
+	hasAvailableWitness bool // a member that is believed to be a witness is not down
 }
 
 // recoveryMember is a member of a pipeline on a DataNode that is sending heartbeats.
@@ -71,6 +73,16 @@ func (e *RecoveryEvidence) HasWitness() bool {
 // SeemsUnwritten reports whether the writer has yet to set up the pipeline of a new block, or has
 // failed to. Reports may be on the way, so only the EmptyWitnesses can tell for certain.
 func (e *RecoveryEvidence) SeemsUnwritten() bool { return len(e.EmptyWitnesses) > 0 }
+
+// IsLengthAvailable reports whether a reader can learn the block's length now, and so open the
+// file. A witness tells it; if there is none, the reports of all members must prove it.
+func (e *RecoveryEvidence) IsLengthAvailable() bool {
+	if e.HasWitness() {
+		return e.hasAvailableWitness
+	}
+	decision := blockrecovery.Decide(e.Evidence)
+	return decision.Verdict == blockrecovery.Recover && !decision.Unproven
+}
 
 // CollectRecoveryEvidence returns the state of the members of an incomplete block's pipeline. A
 // replica that is being written is given the logged length, because DataNodes do not report its
@@ -233,6 +245,9 @@ func (m *Manager) addMemberToEvidence(evidence *RecoveryEvidence, open *openBloc
 
 	if entry.replica != nil {
 		evidence.Replicas = append(evidence.Replicas, replica)
+		if blockrecovery.IsWitness(replica, evidence.Block) && !m.cluster.IsDown(&n.Node) {
+			evidence.hasAvailableWitness = true
+		}
 	}
 	evidence.members = append(evidence.members, entry)
 }

@@ -92,6 +92,27 @@ func TestRecoveryWaitsForTheOnlyWitness(t *testing.T) {
 	})
 }
 
+// Two replicas remain, but only the third DataNode could tell a reader the length.
+func TestFsckReportsFileWhoseOnlyWitnessIsDown(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		p := s.syncSomeAndFlushMore()
+		s.cyclePower(p[1], p[2])
+		s.requireFsckStatus("HEALTHY")
+
+		reconnect := s.isolate(p[0])
+		time.Sleep(time.Minute)
+		_, err := readFile(s.ctx, s.client, "/f")
+		require.ErrorContains(s.t, err, "Cannot obtain block length")
+		s.requireFsckStatus("UNAVAILABLE")
+		require.Equal(s.t, health.Critical, s.NameNode().ClusterStatus(s.ctx).Health)
+
+		reconnect()
+		time.Sleep(time.Minute)
+		s.requireWrittenDataReadable()
+		s.requireFsckStatus("HEALTHY")
+	})
+}
+
 func TestRecoveryAsksWitnessThatOnlyTheNameNodeCannotReach(t *testing.T) {
 	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
 		p := s.syncSomeAndFlushMore()

@@ -139,6 +139,11 @@ func (c *checker) reportUnavailableBlocks(file *protocol.FileHealth) {
 		}
 	}
 
+	// Readers can't open a file without the length of its last block, although replicas remain.
+	if file.LastBlock.IsUnavailable && !hasLostBlocks(file) {
+		count = max(count, 1)
+	}
+
 	if count > 0 {
 		c.total.unavailableFiles++
 		c.printWarning("%s: UNAVAILABLE: %s can't be read until DataNodes that are down return.\n",
