@@ -32,6 +32,7 @@ type writeSettings struct {
 	flushedOrAppended atomic.Bool
 	imitatesHadoop    bool // see hadoop_variants.go
 	imitatesNative    bool // likewise
+	imitatesColinmarc bool // likewise
 }
 
 // blockWriter writes one block through a pipeline of DataNodes, like DataStreamer in HDFS.

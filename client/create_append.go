@@ -161,7 +161,8 @@ func (c *Client) newWriter(
 	if dfs.ParityGroupSize(status.StoragePolicy) > 0 {
 		w.pipelineLength = 2 // a block has two replicas until it joins a parity group
 	}
-	w.imitatesHadoop = datatransfer.HasHadoopVariants(ctx)
+	w.imitatesColinmarc = datatransfer.HasColinmarcVariants(ctx) && status.ECPolicy == nil
+	w.imitatesHadoop = datatransfer.HasHadoopVariants(ctx) && !w.imitatesColinmarc
 	w.imitatesNative = datatransfer.HasNativeVariants(ctx)
 
 	packetSize := cmp.Or(c.cfg.Write.PacketSize, int(defaults.WritePacketSize))

@@ -196,6 +196,10 @@ func (w *Writer) flush(sync, updateLength bool) error {
 		}
 	}
 
+	if w.imitatesColinmarc {
+		return w.flushWithoutAcks()
+	}
+
 	length := int64(-1)
 	if w.block != nil {
 		if err := w.block.flush(sync); err != nil {
@@ -264,6 +268,9 @@ func (w *Writer) Close() error {
 	defer w.mu.Unlock()
 	if w.closed {
 		return w.err
+	}
+	if w.imitatesColinmarc {
+		return w.closeWithoutRecovery()
 	}
 
 	if w.err == nil && w.format.stripes != nil {
@@ -385,6 +392,10 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 			return nil
 		}
 
+		if w.imitatesColinmarc {
+			w.block = block // a close names it
+			return err
+		}
 		if w.ctx.Err() != nil {
 			return err
 		}
@@ -485,7 +496,7 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 		ref:      blockRefWithToken(located),
 	}
 	w.latestBlock = block
-	if w.imitatesNative {
+	if w.imitatesNative || w.imitatesColinmarc {
 		return w.reopenWithSameGenStamp(block)
 	}
 

@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"redoubt/dfs"
 	"redoubt/internal/wire/datatransfer"
+	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
 )
 
@@ -29,6 +31,15 @@ import (
 //	append   keeps the generation stamp and the pipeline, as does colinmarc/hdfs
 //	flush    always sends the length to the NameNode
 //	abort    calls complete without a block, like the second close of a failed stream
+//
+// Under datatransfer.WithColinmarcVariants, a Writer of a replicated file makes the calls of
+// colinmarc/hdfs 2.4:
+//
+//	append            keeps the generation stamp and the pipeline
+//	failed creation   neither retries nor abandons the block
+//	failed DataNode   ends the stream, without a pipeline recovery
+//	flush, sync       send the buffered bytes, but wait for no acknowledgement
+//	close             can be repeated, and then calls complete whatever has become of the stream
 
 // keepPartialChunk saves the incomplete chunk in which pkt ends, for the next packet to repeat.
 // The chunk in which an append begins is never repeated.
@@ -79,4 +90,48 @@ func (w *Writer) sendStrayComplete() {
 	defer cancel()
 	req := &hdfspb.CompleteRequest{Src: &w.path, ClientName: &w.c.holder, FileId: new(uint64(w.file))}
 	_, _ = w.c.callRPCReturningBool(ctx, "complete", req) // only its effect on the file matters
+}
+
+// flushWithoutAcks is the flush of colinmarc/hdfs, which promises nothing.
+func (w *Writer) flushWithoutAcks() error {
+	if w.block == nil || w.block.cur == nil {
+		return nil
+	}
+	if err := w.block.sendCurrentPacket(false); err != nil {
+		return w.recordFirstError(err)
+	}
+	return nil
+}
+
+// closeWithoutRecovery is the close of colinmarc/hdfs. Only the first call that meets a failed
+// stream returns its error. The next one reports the block as finished, with all bytes that the
+// application has written to it.
+func (w *Writer) closeWithoutRecovery() error {
+	if b := w.block; b != nil {
+		if b.pipe != nil {
+			if err := b.finishBlock(); err != nil {
+				return err
+			}
+		}
+		if _, err := b.fetchNewGenStamp(); err != nil { // that client never uses the result
+			return err
+		}
+		w.recordFinishedBlock()
+	}
+
+	req := &hdfspb.CompleteRequest{Src: &w.path, ClientName: &w.c.holder, FileId: new(uint64(w.file))}
+	if w.last != nil {
+		req.Last = hdfsconv.ExtendedBlockToProto(w.blockPoolID(), *w.last)
+		w.last = nil // only the first attempt names the block
+	}
+	done, err := w.c.callRPCReturningBool(w.ctx, "complete", req)
+	if err != nil {
+		return err
+	}
+	if !done {
+		return dfs.Errorf(dfs.NotReplicatedYet, "the last block of %s has no finalized replica", w.path)
+	}
+
+	w.releaseResources()
+	return nil
 }

@@ -19,7 +19,7 @@ import (
 // markDataVisibleLocked records that the file was flushed or opened for append, and starts the
 // checks of its pipeline.
 func (w *Writer) markDataVisibleLocked() {
-	if !w.flushedOrAppended.Swap(true) {
+	if !w.flushedOrAppended.Swap(true) && !w.imitatesColinmarc {
 		go w.monitorPipeline()
 	}
 }

@@ -67,7 +67,7 @@ func (b *blockWriter) recoverPipeline(cause error, next *packet) error {
 		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Canceled, Err: err}
 	}
 	// A striped write drops a failed internal block instead of recovering it.
-	if b.ref.ID.IsStriped() {
+	if b.ref.ID.IsStriped() || b.settings.imitatesColinmarc {
 		returnPacketsToPool(unacked)
 		return cause
 	}

@@ -88,7 +88,7 @@ func (s *writeSettings) wantsMoreNodesThan(count int) bool {
 
 // takesBackDatanodes reports whether a working pipeline is rebuilt to add a DataNode.
 func (s *writeSettings) takesBackDatanodes() bool {
-	return s.c.cfg.Write.Replace != ReplaceNever && !s.imitatesHadoop
+	return s.c.cfg.Write.Replace != ReplaceNever && !s.imitatesHadoop && !s.imitatesColinmarc
 }
 
 // canGrow reports whether to try to add a DataNode. If none or all of the block's data has been

@@ -162,7 +162,7 @@ func (r *opRun) recoverLease(ctx context.Context) error {
 	// The old writer is still alive, and must have been fenced.
 	defer abandonWriter(f)
 	end := r.pickFlushMode(f)
-	if end == endBuffered {
+	if !r.w.isAcknowledgement(end) {
 		end = endClose
 	}
 	if r.writeAndFinish(ctx, f.writer, generateData(r.rng, f.path, 1), end) == nil {

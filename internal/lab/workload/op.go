@@ -27,6 +27,7 @@ const (
 	Open           Kind = "open"            // create or append, and keep the writer open
 	Write          Kind = "write"           // write more with an open writer
 	Close          Kind = "close"           // close an open writer
+	Reopen         Kind = "reopen"          // close an open writer and, if that works, append at once
 	Abandon        Kind = "abandon"         // abort a writer without closing its file
 	RecoverLease   Kind = "recover-lease"   // revoke the lease of a live or dead writer
 	Truncate       Kind = "truncate"        // shorten a file
@@ -60,6 +61,7 @@ var kindSpecs = []kindSpec{
 	{Open, 3, (*opRun).openWriter},
 	{Write, 5, (*opRun).writeToOpenFile},
 	{Close, 2, (*opRun).closeWriter},
+	{Reopen, 0, (*opRun).closeAndAppend},
 	{Abandon, 2, (*opRun).killWriter},
 	{RecoverLease, 3, (*opRun).recoverLease},
 	{Truncate, 4, (*opRun).truncateFile},

@@ -45,6 +45,10 @@ type Config struct {
 	// BlockTokens says that DataNodes require block tokens. Without them anyone can access any
 	// block, so the malicious user attacks only the NameNode.
 	BlockTokens bool
+	// ColinmarcCalls makes the writers of files behave like a program that uses colinmarc/hdfs: a
+	// flush acknowledges nothing, and after an error the program closes the file once more. See
+	// datatransfer.WithColinmarcVariants. Their clients must not send small blocks in one message.
+	ColinmarcCalls bool
 	// LeaseSoftLimit is the NameNodes' soft limit for leases; 0 means one minute.
 	LeaseSoftLimit time.Duration
 	Timeout        time.Duration // limit for one operation; 0 means two minutes

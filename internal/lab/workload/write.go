@@ -11,6 +11,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/wire/datatransfer"
 )
 
 const (
@@ -20,6 +21,8 @@ const (
 	maxFileBlocks = 10
 	// fileMode denies the malicious user all access.
 	fileMode dfs.Mode = 0o600
+	// colinmarcHolderPrefix starts the lease holder names of colinmarc/hdfs.
+	colinmarcHolderPrefix = "go-hdfs-"
 )
 
 // writer is a file open for writing. It has its own client, so that its lease can expire alone.
@@ -52,7 +55,12 @@ type openFunc func(context.Context, *client.Client) (*client.Writer, error)
 
 // newWriter opens a file with a new client. The writer outlives ctx.
 func (r *opRun) newWriter(ctx context.Context, open openFunc) (*writer, error) {
-	c, err := client.Open(r.cfg)
+	cfg := r.cfg
+	if r.w.cfg.ColinmarcCalls {
+		ctx = datatransfer.WithColinmarcVariants(ctx)
+		cfg.HolderPrefix = colinmarcHolderPrefix
+	}
+	c, err := client.Open(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -201,18 +209,31 @@ func (r *opRun) pickFlushMode(f *file) postWriteAction {
 // when ctx is done.
 func (r *opRun) writeAndFinish(ctx context.Context, wr *writer, data []byte, action postWriteAction) error {
 	defer context.AfterFunc(ctx, wr.cancel)()
-	if _, err := wr.Write(data); err != nil {
-		return err
+	_, err := wr.Write(data)
+	isWritten := err == nil
+	switch {
+	case !isWritten:
+	case action == endFlush:
+		err = wr.Flush()
+	case action == endSync:
+		err = wr.Sync(r.rng.IntN(2) == 0)
+	case action == endClose:
+		err = wr.Close()
 	}
-	switch action {
-	case endFlush:
-		return wr.Flush()
-	case endSync:
-		return wr.Sync(r.rng.IntN(2) == 0)
-	case endClose:
-		return wr.Close()
+
+	// The program's deferred Close follows any error. If only the first Close has failed, the
+	// success of the second one acknowledges all bytes.
+	if err != nil && r.w.cfg.ColinmarcCalls {
+		if wr.Close() == nil && isWritten && action == endClose {
+			return nil
+		}
 	}
-	return nil
+	return err
+}
+
+// isAcknowledgement reports whether the success of an action promises that the bytes are stored.
+func (w *Workload) isAcknowledgement(action postWriteAction) bool {
+	return action == endClose || (action != endBuffered && !w.cfg.ColinmarcCalls)
 }
 
 // write writes size bytes to the open file f and records what was acknowledged. After an error or a
@@ -231,12 +252,13 @@ func (r *opRun) write(ctx context.Context, f *file, size int, action postWriteAc
 		abandonWriter(f)
 		return err
 	}
+	if !r.w.isAcknowledgement(action) {
+		return nil
+	}
 
 	acknowledged := max(expected.flushed, expected.synced)
 	expected.waiver = &Waiver{synced: len(expected.data), flushed: len(expected.data)}
 	switch action {
-	case endBuffered:
-		return nil
 	case endFlush:
 		expected.flushed = len(expected.data)
 		expected.powerLosses = wr.powerLosses
@@ -396,6 +418,19 @@ func (r *opRun) closeWriter(ctx context.Context) error {
 		return err
 	}
 	return r.write(ctx, f, 0, endClose)
+}
+
+// closeAndAppend closes an open file and appends to it at once, as a program does with its log. If
+// the close fails, the operation counts as skipped, so its outcome is that of the append.
+func (r *opRun) closeAndAppend(ctx context.Context) error {
+	f, err := r.claimFileWithWriter(ctx)
+	if err != nil || r.write(ctx, f, 0, endClose) != nil {
+		return errNoFile
+	}
+	if err := r.openForAppend(ctx, f); err != nil {
+		return err
+	}
+	return r.writeAndClose(ctx, f, 1+r.rng.IntN(checksumChunk))
 }
 
 func (r *opRun) killWriter(ctx context.Context) error {

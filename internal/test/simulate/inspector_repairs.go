@@ -56,6 +56,33 @@ func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 	return s.pending
 }
 
+// CheckStatusAgreesWithFsck checks that fs status counts every replicated block that fsck finds
+// under-replicated. Call it once no block has been completed for longer than the stale interval,
+// because a replica counts as expected for that long.
+func (in *Inspector) CheckStatusAgreesWithFsck(ctx context.Context) {
+	nn := in.c.NameNode()
+	if nn == nil {
+		return
+	}
+
+	// Ask for the status first, since a repair may finish in between.
+	counted := nn.ClusterStatus(ctx).Repair.Remaining
+	blocks, _ := listBlocks(ctx, nn) // DescribePendingRepairs reports an error
+	underReplicated := map[dfs.BlockID]string{}
+	for _, b := range blocks {
+		if b.Complete && b.EC == nil && b.Group == nil && b.LiveReplicas() < b.Expected {
+			underReplicated[b.ID] = b.path
+		}
+	}
+
+	if counted < int64(len(underReplicated)) {
+		in.withLock(func() {
+			in.addViolationLocked(checkFsck, "fs status counts %d under-replicated blocks, but fsck finds %v",
+				counted, underReplicated)
+		})
+	}
+}
+
 // repairChecker collects the result of DescribePendingRepairs. Its methods require the inspector's
 // lock, except those that take a NameNode.
 type repairChecker struct {

@@ -41,11 +41,14 @@ type Shape struct {
 	LoseDataNodes    int  // how many DataNodes are dead at once at the end of the run
 
 	Clients     int
-	SmallBlocks bool          // whether clients send a block in one message if they can
-	HadoopCalls bool          // whether writers make the calls of Hadoop's client
-	NativeCalls bool          // whether they also append and give up as hdfs-native does
-	Lease       time.Duration // hard limit of leases; the soft limit is half of it
-	Schemes     []Scheme
+	SmallBlocks bool // whether clients send a block in one message if they can
+	HadoopCalls bool // whether writers make the calls of Hadoop's client
+	NativeCalls bool // whether they also append and give up as hdfs-native does
+	// ColinmarcCalls makes the workload's writers of replicated files make the calls of
+	// colinmarc/hdfs instead, which recovers no pipeline. It excludes SmallBlocks and NativeCalls.
+	ColinmarcCalls bool
+	Lease          time.Duration // hard limit of leases; the soft limit is half of it
+	Schemes        []Scheme
 }
 
 // Round is a sequence of operations and faults in a Plan. The cluster begins it with full
@@ -156,6 +159,9 @@ func (s Shape) validate() error {
 	}
 	if s.LoseDataNodes < 0 || s.LoseDataNodes >= s.DataNodes {
 		return errors.New("a plan needs a DataNode that it does not lose")
+	}
+	if s.ColinmarcCalls && (s.SmallBlocks || s.NativeCalls) {
+		return errors.New("colinmarc-calls excludes small-blocks and native-calls")
 	}
 	for _, name := range s.Schemes {
 		scheme, ok := lookUpScheme(name)

@@ -8,10 +8,12 @@ import (
 	"redoubt/internal/lab/workload"
 )
 
-// A third of the plans run with the default timeouts. Each is of one of four types:
+// A third of the plans run with the default timeouts. Each is of one of five types:
 //
 //   - One fault lasts for minutes, for an hour or permanently. If other servers can take over,
 //     every operation must succeed in time meanwhile.
+//   - A DataNode crashes for good beside writers that recover no pipeline. Their operations may
+//     fail, but every file must stay readable.
 //   - A small cluster meets brief delays, which must fail no operation.
 //   - In a small cluster, such delays overlap with crashes.
 //   - Of three machines, one at a time fails, which must fail no operation.
@@ -67,15 +69,17 @@ func (g *planGenerator) drawDefaultTimersPlan(seed uint64) *Plan {
 	s.SlowClock, s.FormationCrashes, s.LoseEdits, s.LoseBlock, s.LoseDataNodes = false, false, false, false, 0
 	s.SlowScrub, s.NoScrub, s.ShortDials = false, false, false
 	var round Round
-	switch seed / 3 % 4 {
-	case 1:
+	switch seed / 3 % 8 {
+	case 4:
+		round = g.drawCrashWithoutPipelineRecovery()
+	case 1, 5:
 		g.drawSmallCluster()
 		round = g.drawBriefDelays()
-	case 2:
+	case 2, 6:
 		s.NameNodes, s.DataNodes, s.Clients = 3, 3, 4
 		s.Schemes = []Scheme{"replicas-3"}
 		round = g.drawMachineFaults()
-	case 3:
+	case 3, 7:
 		g.drawSmallCluster()
 		round = g.drawDelaysWithCrashes()
 	default:
@@ -230,6 +234,41 @@ func (g *planGenerator) drawLastingFault() Round {
 		return g.appendBoundedOps(round, maxDelayOnceDetected)
 	}
 	return g.appendBoundedOps(round, maxDelayAfterFault) // other faults are detected only once they are met
+}
+
+// drawCrashWithoutPipelineRecovery changes the cluster to one whose writers make the calls of
+// colinmarc/hdfs. It returns a round in which a DataNode crashes and stays down.
+func (g *planGenerator) drawCrashWithoutPipelineRecovery() (round Round) {
+	s := &g.shape
+	s.ColinmarcCalls, s.SmallBlocks = true, false
+	s.NameNodes, s.Clients = min(s.NameNodes, 3), 4
+	s.DataNodes = randomChoice(g.rng, 3, 3, 4, 5)
+	s.Schemes = g.drawSchemes(func(scheme schemeInfo) bool {
+		return scheme.width <= s.DataNodes && scheme.tolerance > 0 && scheme.family != familyEC
+	})
+	appendOps := func(count int, isRequired bool, kinds ...workload.Kind) {
+		for i := range count {
+			step := g.randomOpStep(randomChoice(g.rng, kinds...))
+			step.Op.Client, step.Required = i%s.Clients, isRequired
+			round = append(round, step)
+		}
+	}
+
+	// The crash strikes idle pipelines, and others while they are set up.
+	appendOps(4, false, workload.Open)
+	round[len(round)-1].Pause = time.Second
+	appendOps(s.Clients, false, workload.Append)
+	round = append(round, Step{
+		Fault:     Fault{Kind: "kill-datanode", Pick: g.rng.Uint64()},
+		Event:     1 + g.rng.IntN(1<<g.rng.IntN(9)),
+		Permanent: true,
+		Pause:     100 * time.Millisecond,
+	})
+
+	// By now the NameNode has seen the connection close. A file that could be closed must
+	// therefore take an append, although the DataNode does not count as down yet.
+	appendOps(4, true, workload.Reopen)
+	return round
 }
 
 // hasSubstituteFor reports whether a cluster with a spare DataNode has another server or disk for

@@ -21,9 +21,13 @@ func GeneratePlan(seed uint64) *Plan {
 	}
 	g.shape.HadoopCalls = !g.shape.SmallBlocks && seed%4 != 1
 	g.shape.NativeCalls = g.shape.HadoopCalls && seed%4 == 2
+	g.shape.ColinmarcCalls = g.shape.HadoopCalls && seed%8 == 3
 	kinds := slices.DeleteFunc(workload.Kinds(), func(k workload.Kind) bool { return k.Weight() == 0 })
 	for _, kind := range randomSubset(g.rng, kinds) {
 		g.ops = append(g.ops, slices.Repeat([]workload.Kind{kind}, kind.Weight())...)
+	}
+	if g.shape.ColinmarcCalls {
+		g.ops = append(g.ops, workload.Open, workload.Open, workload.Reopen, workload.Reopen)
 	}
 	for _, info := range randomSubset(g.rng, faultKinds) {
 		if info.AppliesTo(g.shape.config()) {

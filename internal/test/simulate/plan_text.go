@@ -139,6 +139,7 @@ func (s *Shape) textFields() []textField {
 		{"small-blocks", &s.SmallBlocks},
 		{"hadoop-calls", &s.HadoopCalls},
 		{"native-calls", &s.NativeCalls},
+		{"colinmarc-calls", &s.ColinmarcCalls},
 		{"lease", &s.Lease},
 		{"schemes", &s.Schemes},
 	}

@@ -206,6 +206,7 @@ func (r *runner) start(ctx context.Context) (err error) {
 		BlockSize:       BlockSize,
 		BlockTokens:     r.plan.Shape.BlockTokens,
 		ClientConfig:    r.clientConfig,
+		ColinmarcCalls:  r.plan.Shape.ColinmarcCalls,
 		LeaseSoftLimit:  r.plan.Shape.Lease / 2,
 		RecoveryTimeout: r.plan.chooseRecoveryTimeout(),
 		OnAck:           r.checkAckedWrite,
@@ -484,16 +485,25 @@ func (r *runner) waitForOps() error {
 	return nil
 }
 
-// verifyDuringPermanentFault recovers and verifies all files while the fault lasts. Once a silent
-// DataNode is dead, the others must restore full redundancy. The fault then ends.
+// verifyDuringPermanentFault reads all files while the fault lasts, and then recovers and verifies
+// them. Once a silent DataNode is dead, the others must restore full redundancy. The fault then
+// ends.
 func (r *runner) verifyDuringPermanentFault(ctx context.Context) error {
 	fault := r.permanent
 	r.permanent = nil
 	defer fault.end()
-	if err := r.waitForOps(); err != nil || len(r.workload.Verify(ctx)) > 0 || fault.silent == nil {
+	if err := r.waitForOps(); err != nil || len(r.workload.VerifyReadable(ctx)) > 0 {
 		return err
 	}
-	time.Sleep(defaultDeadInterval)
+	if len(r.workload.Verify(ctx)) > 0 || fault.silent == nil {
+		return nil
+	}
+
+	const reportDelay = defaultStaleInterval + 5*time.Second
+	time.Sleep(reportDelay)
+	r.inspector.CheckStatusAgreesWithFsck(ctx)
+
+	time.Sleep(defaultDeadInterval - reportDelay)
 	r.inspector.withLock(func() { r.inspector.silent = fault.silent })
 	defer r.inspector.withLock(func() { r.inspector.silent = nil })
 	return r.waitForRepairs(ctx)

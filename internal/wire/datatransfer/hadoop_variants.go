@@ -23,3 +23,14 @@ func WithNativeVariants(ctx context.Context) context.Context {
 
 // HasNativeVariants reports whether ctx derives from a result of WithNativeVariants.
 func HasNativeVariants(ctx context.Context) bool { return ctx.Value(nativeVariantsKey{}) != nil }
+
+type colinmarcVariantsKey struct{}
+
+// WithColinmarcVariants is like WithHadoopVariants, but the writers of replicated files make the
+// calls of colinmarc/hdfs, which survives no failure of a DataNode.
+func WithColinmarcVariants(ctx context.Context) context.Context {
+	return context.WithValue(WithHadoopVariants(ctx), colinmarcVariantsKey{}, true)
+}
+
+// HasColinmarcVariants reports whether ctx derives from a result of WithColinmarcVariants.
+func HasColinmarcVariants(ctx context.Context) bool { return ctx.Value(colinmarcVariantsKey{}) != nil }
