@@ -27,6 +27,11 @@ func (e *UnreachableError) Unwrap() error { return e.Err }
 
 func isUnreachableError(err error) bool { return errors.As(err, new(*UnreachableError)) }
 
+// isQuotaError reports whether a space quota or a storage type quota has refused a block.
+func isQuotaError(err error) bool {
+	return dfs.Is(err, dfs.DSQuotaExceeded) || dfs.Is(err, dfs.TypeQuotaExceeded)
+}
+
 // wrapIfUnreachable wraps the error of a request without a response if the network has caused it.
 // That includes EOF: a port forwarder with a dead end accepts a connection and then closes it.
 func (c *Client) wrapIfUnreachable(node *dfs.DataNodeID, err error) error {

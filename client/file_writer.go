@@ -25,6 +25,8 @@ const (
 
 // Writer writes a file block by block, like DFSOutputStream in HDFS. Its methods are safe for
 // concurrent use and are serialized. After an error, every later call returns the same error.
+//
+// If a quota refuses a new block, the file is closed with the blocks that were written before.
 type Writer struct {
 	writeSettings
 	cancel  context.CancelFunc // cancels the context of all the file's block writers
@@ -155,14 +157,23 @@ func (w *Writer) checkNotClosedOrFailed() error {
 }
 
 // recordFirstError records the Writer's first error and returns it.
+//
+// After most errors the last block's length is unknown, so the file is left to lease recovery. If
+// the error only prevented a new block, all earlier blocks are finished. The file is then completed
+// immediately, so that its lease is released whether the caller goes on to Close or to Abort.
 func (w *Writer) recordFirstError(err error) error {
-	if w.err == nil {
-		if w.ctx.Err() != nil {
-			err = &dfs.Error{Op: "write", Path: w.path, Kind: dfs.Canceled, Err: w.ctx.Err()}
-		}
-		w.err = err
+	if w.err != nil {
+		return w.err
 	}
-	return w.err
+
+	switch {
+	case w.ctx.Err() != nil:
+		err = &dfs.Error{Op: "write", Path: w.path, Kind: dfs.Canceled, Err: w.ctx.Err()}
+	case isQuotaError(err), err == w.format.unsupported:
+		_ = w.completeFile() // if this fails too, the lease expires
+	}
+	w.err = err
+	return err
 }
 
 // Flush waits until every DataNode in the pipeline has all data written so far and readers can see
@@ -289,21 +300,16 @@ func (w *Writer) Close() error {
 		}
 	}
 
-	// After a failed write, the last block's length is unknown, so the file is left to lease
-	// recovery.
 	if w.err == nil {
 		w.err = w.completeFile()
-	} else if w.err == w.format.unsupported {
-		// This client cannot write the file's format. Close the file anyway, to release its lease.
-		_ = w.completeFile()
 	}
 
 	w.releaseResources()
 	return w.err
 }
 
-// Abort discards the Writer without completing the file. The file stays open on the NameNode until
-// its lease is recovered or the file is deleted.
+// Abort discards the Writer without completing the file. A file that is still open stays open on
+// the NameNode until its lease is recovered or the file is deleted.
 func (w *Writer) Abort() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

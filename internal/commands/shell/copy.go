@@ -459,7 +459,8 @@ func (c *copier) writeViaTempFile(ctx context.Context, target *pathItem, fill fu
 }
 
 // writeFile creates a file and calls fill to write its contents. On failure it aborts the file
-// instead of closing it, so that it does not look complete.
+// instead of closing it, so that it does not look complete. As in HDFS, a file that has run into a
+// quota is closed nevertheless.
 func (c *copier) writeFile(ctx context.Context, fill func(io.Writer) error, target *pathItem, overwrite bool) error {
 	opt := createOptions{overwrite: overwrite, lazyPersist: c.lazyPersist, checksums: c.writeCRC}
 	out, err := target.fs.create(ctx, target.path, opt)
