@@ -19,6 +19,7 @@ import (
 	"redoubt/internal/security/kms"
 	"redoubt/internal/security/token"
 	"redoubt/internal/test/long"
+	"redoubt/internal/web/webhdfs"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -405,7 +406,7 @@ func TestSecureClusterTrustsKMSByDefault(t *testing.T) {
 }
 
 // checkClientSideDecryption reads a file like Hadoop's WebHDFS client, which receives the encrypted
-// key and is redirected to the ciphertext.
+// key, is redirected to the ciphertext, and asks the server where the KMS is.
 func checkClientSideDecryption(t *testing.T, c *minicluster.Cluster, path string) {
 	req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+c.HTTPAddr()+"/webhdfs/v1"+path+"?op=OPEN&user.name="+c.User(), nil)
 	require.NoError(t, err)
@@ -422,6 +423,12 @@ func checkClientSideDecryption(t *testing.T, c *minicluster.Cluster, path string
 	st, err := c.Client().Stat(t.Context(), path)
 	require.NoError(t, err)
 	require.Equal(t, st.Encryption, hdfsconv.FileEncryptionFromProto(&encryptionInfo))
+
+	files := webhdfs.NewClient([]string{c.HTTPAddr()}, c.User(), nil)
+	defer files.Close()
+	var defaults struct{ KeyProviderURI string }
+	require.NoError(t, files.Call(t.Context(), "GET", "/", "GETSERVERDEFAULTS", nil, "FsServerDefaults", &defaults))
+	require.Equal(t, c.KeyProvider(), defaults.KeyProviderURI)
 }
 
 // For a file in a snapshot, the encryption zone is reported under its current path, or under its

@@ -313,6 +313,7 @@ func toServerDefaultsJSON(defaults *dfs.ServerDefaults) serverDefaults {
 		StoragePolicy:    dfs.PolicyHot,
 		Encrypted:        defaults.EncryptTransfer,
 		BufferSize:       defaults.FileBufferSize,
+		KeyProvider:      defaults.KeyProvider,
 		Replication:      defaults.Replication,
 		TrashInterval:    defaults.TrashInterval,
 		PacketSize:       defaults.WritePacketSize,
