@@ -242,6 +242,7 @@ func TestFsckReportsDegradedParityGroups(t *testing.T) {
 			}
 		}
 		r.simulateUntil("silent", func() bool { return r.BlockStats().DownRisk.Degraded > 0 })
+		require.EqualValues(t, 1, r.BlockStats().DownRisk.CriticalParityGroups)
 		require.Len(t, r.Warnings(), 1)
 		require.Regexp(t, `^1 DataNode is down, so 1 block has to be reconstructed from parity; repairs start in \w+s$`, r.Warnings()[0])
 		requireOneLost()

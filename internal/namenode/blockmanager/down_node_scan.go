@@ -147,6 +147,16 @@ func (m *Manager) countBlockIfAtRisk(risk *DownRisk, id dfs.BlockID, hasOther bo
 		}
 	case stripe.CountBlocks(isUnavailable) <= stripe.Tolerance():
 		risk.Degraded++
+
+		// A group that cannot lose another block counts once, at its first block on a down DataNode.
+		isCritical := stripe.CountBlocks(isUnavailable) == stripe.Tolerance()
+		switch {
+		case !isCritical || block != stripe.FindBlock(isBecomingUnavailable):
+		case stripe.EC != nil:
+			risk.CriticalBlockGroups++
+		default:
+			risk.CriticalParityGroups++
+		}
 	case block.Kind != protocol.BlockOfFile:
 	case stripe.EC != nil && block != stripe.FindBlock(isBecomingUnavailable):
 		// A block group counts only once.

@@ -82,6 +82,33 @@ func TestBlocksOnStaleNodesCountAsAtRisk(t *testing.T) {
 	w.checkInvariants()
 }
 
+// A block group has no redundancy left once it has lost as many internal blocks as it has parity
+// blocks, whether their DataNodes are down or dead. It then counts once.
+func TestBlockGroupOnDownNodesCountsAsWithoutRedundancy(t *testing.T) {
+	for _, test := range []struct {
+		dead, down int
+		want       DownRisk
+	}{
+		{down: 2, want: DownRisk{Degraded: 2}},
+		{down: 3, want: DownRisk{Degraded: 3, CriticalBlockGroups: 1}},
+		{dead: 2, down: 1, want: DownRisk{Degraded: 1, CriticalBlockGroups: 1}},
+		{down: 4, want: DownRisk{Lost: 1}},
+	} {
+		w := newCluster(t, 9)
+		group := w.createBlockGroup(rs63, 7<<20)
+		var failed []*fakeDataNode
+		for i := range test.dead + test.down {
+			failed = append(failed, w.nodeWithInternalBlock(group, 2*i))
+		}
+
+		if test.dead > 0 {
+			w.killNodesWithRepairsPaused(failed[:test.dead]...)
+		}
+		w.makeNodesStale(failed[test.dead:]...)
+		require.Equal(t, test.want, w.m.Stats(w.now).DownRisk, "%d dead, %d down", test.dead, test.down)
+	}
+}
+
 // A DataNode that has crashed or stopped is reported within seconds. One that is only late raises no
 // alarm. HDFS's figures and the repairs wait for their timeouts.
 func TestDownNodeIsReportedBeforeItIsStale(t *testing.T) {

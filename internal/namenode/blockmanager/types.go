@@ -290,6 +290,10 @@ type DownRisk struct {
 	Last     int64 // blocks that have one replica left
 	Degraded int64 // blocks that have to be reconstructed
 	Reduced  int64 // blocks that have fewer replicas than before, but at least two
+
+	// These count the groups of the Degraded blocks that cannot lose another block.
+	CriticalParityGroups int64
+	CriticalBlockGroups  int64
 }
 
 // CountRepairable returns the number of blocks that can be repaired once the DataNodes are dead.
@@ -315,5 +319,8 @@ func (s *downScanner) countBlocksAtRisk() DownRisk {
 		Last:     max(s.previous.Last, s.current.Last),
 		Degraded: max(s.previous.Degraded, s.current.Degraded),
 		Reduced:  max(s.previous.Reduced, s.current.Reduced),
+
+		CriticalParityGroups: max(s.previous.CriticalParityGroups, s.current.CriticalParityGroups),
+		CriticalBlockGroups:  max(s.previous.CriticalBlockGroups, s.current.CriticalBlockGroups),
 	}
 }

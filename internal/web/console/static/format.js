@@ -3,6 +3,9 @@
 /** Formats an integer with thousands separators: 12,345. */
 export const formatCount = (n) => String(n).replace(/\B(?=(\d{3})+$)/g, ',');
 
+/** Formats a count as a range if losing the DataNodes that are down would increase it. */
+export const formatRange = (n, more) => (more ? `${formatCount(n)} to ${formatCount(n + more)}` : formatCount(n));
+
 /** Formats a count with its noun: 1 file, 2 files. */
 export const pluralize = (n, one, many = one + 's') => `${formatCount(n)} ${n === 1 ? one : many}`;
 

@@ -3,7 +3,7 @@ import {
   definitionList, mutedNote, problemHeadline, problemList, progressBar, relativeTime, section,
   sortableTable, spaceSummary, statusBadge,
 } from './components.js';
-import { formatBytes, formatCount, formatDuration, formatPercent } from './format.js';
+import { formatBytes, formatCount, formatDuration, formatPercent, formatRange } from './format.js';
 
 export const title = 'Overview';
 
@@ -17,6 +17,7 @@ export function render(d, route) {
   if (!started) location.reload(); // startup has finished, so more pages are available
   const { Blocks: b, Counts: n, Journal: j } = d;
   const repairable = b.DownRisk.Last + b.DownRisk.Degraded + b.DownRisk.Reduced;
+  const critical = b.DownRisk.Last + b.DownRisk.CriticalParityGroups + b.DownRisk.CriticalBlockGroups;
   return [
     h('h1', { tabindex: -1 }, formatHeadline(d)),
     h('p', { class: 'lead' }, 'NameNode ', h('b', null, d.Address), `, ${d.State}, up for ${formatDuration(d.NowMs - d.StartedMs)}.`,
@@ -34,7 +35,7 @@ export function render(d, route) {
         ['Open files', formatCount(n.OpenFiles)], ['Snapshots', formatCount(n.Snapshots)])),
       section('Block health', definitionList(
         ['Missing', formatRange(b.Blocks.Missing, b.DownRisk.Lost), (b.Blocks.Missing || b.DownRisk.Lost) && 'bad'],
-        ['No redundancy left', formatRange(b.Blocks.ByPriority[0], b.DownRisk.Last), (b.Blocks.ByPriority[0] || b.DownRisk.Last) && 'warn'],
+        ['No redundancy left', formatRange(b.Blocks.ByPriority[0], critical), (b.Blocks.ByPriority[0] || critical) && 'warn'],
         ['Under-replicated', formatRange(b.Blocks.LowRedundancy, repairable), (b.Blocks.LowRedundancy || repairable) && 'warn'],
         ['With corrupt replicas', formatCount(b.Blocks.Corrupt), b.Blocks.Corrupt && 'warn'],
         ['Pending reconstruction', formatCount(b.Blocks.PendingRepair)], ['Pending deletion', formatCount(b.Blocks.PendingDeletion)])),
@@ -55,9 +56,6 @@ export function render(d, route) {
         [`Namespace digest at txid ${formatCount(d.DigestTx)}`, h('code', null, d.Digest)]))),
   ];
 }
-
-/** Formats a count as a range if losing the DataNodes that are down would increase it. */
-const formatRange = (n, more) => (more ? `${formatCount(n)} to ${formatCount(n + more)}` : formatCount(n));
 
 const phaseLabels = { PENDING: 'pending', RUNNING: 'running', COMPLETE: 'complete' };
 

@@ -3,16 +3,16 @@ import {
   dataNodeLinks, definitionList, fileLink, mutedNote, section, sortableTable, statusBadge,
 } from './components.js';
 import { describeVolume } from './datanodes.js';
-import { formatBytes, formatCount, pluralize } from './format.js';
+import { formatBytes, formatCount, formatRange, pluralize } from './format.js';
 
 export const title = 'Redundancy';
 
 const describeActiveDisks = (disks) => `${disks.filter((m) => m.State === 'active').length} of ${disks.length}`;
 
 export function render(d, route) {
-  const { Parity: p, Blocks: b, Stripes: s } = d.Blocks;
+  const { Parity: p, Blocks: b, Stripes: s, DownRisk: risk } = d.Blocks;
   const down = d.Risks.find((r) => !r.Node); // blocks held only by DataNodes that are down
-  const onDownNodes = Object.values(d.Blocks.DownRisk ?? {}).reduce((sum, n) => sum + n, 0);
+  const onDownNodes = risk.Lost + risk.Last + risk.Degraded + risk.Reduced;
   const most = d.Risks.find((r) => r.Node);
   const grouped = d.Counts.Groups + p.Candidates + p.Encodings > 0; // whether RAID-5 is in use
   const arrays = d.Arrays ?? [];
@@ -61,14 +61,16 @@ export function render(d, route) {
         ['Excess replicas', formatCount(b.Excess)], ['Blocks with corrupt replicas', formatCount(b.Corrupt), b.Corrupt && 'warn'])),
       grouped && section('RAID-5 parity groups', definitionList(
         ['Groups', formatCount(d.Counts.Groups)], ['Data blocks', formatCount(d.Counts.Members)], ['Parity size', formatBytes(d.Counts.ParityBytes)],
-        ['Degraded blocks', formatCount(p.Degraded), p.Degraded && 'warn'], ['Unreadable blocks', formatCount(p.Lost), p.Lost && 'bad'])),
+        ['Degraded blocks', formatRange(p.Degraded, risk.CriticalParityGroups), (p.Degraded || risk.CriticalParityGroups) && 'warn'], ['Unreadable blocks', formatCount(p.Lost), p.Lost && 'bad'])),
       d.Blocks.Groups > 0 && section('Erasure coding', definitionList(
-        ['Block groups', formatCount(d.Blocks.Groups)], ['Low redundancy', formatCount(s.Low), s.Low && 'warn'], ['No redundancy left', formatCount(s.Highest), s.Highest && 'warn'],
+        ['Block groups', formatCount(d.Blocks.Groups)], ['Low redundancy', formatCount(s.Low), s.Low && 'warn'],
+        ['No redundancy left', formatRange(s.Highest, risk.CriticalBlockGroups), (s.Highest || risk.CriticalBlockGroups) && 'warn'],
         ['Unreadable', formatCount(s.Missing), s.Missing && 'bad'], ['Internal blocks without a target', formatCount(s.Waiting), s.Waiting && 'warn'],
         ['Internal blocks reconstructed', formatCount(s.Rebuilds)], ['Failed reconstructions', formatCount(s.Failed)])),
       grouped && section('RAID-5 parity encoding', definitionList(
         ['Blocks waiting for a group', formatCount(p.Candidates)], ['Encodings in progress', formatCount(p.Forming)], ['Blocks leaving a group', formatCount(p.Leaving)],
         ['Encodings completed', formatCount(p.Encodings)], ['Blocks reconstructed', formatCount(p.Rebuilds)], ['Failed tasks', formatCount(p.Failed)]))),
+    d.Blocks.Nodes.Down > 0 && mutedNote('Except for the upper end of a range, the counts of unreadable blocks and of low redundancy omit DataNodes that are down but not yet marked dead.'),
     p.WaitReason && h('p', { class: 'nothing' }, p.WaitReason),
   ];
 }
