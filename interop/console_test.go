@@ -182,6 +182,7 @@ func TestConsole(t *testing.T) {
 	b.runActions(chromedp.Navigate("http://" + c.http + "/#/namenodes"))
 	evalJS[string](b, pageTextPromise)
 	b.checkArraysOnRedundancyPage()
+	b.checkRisksOfDownDataNodes()
 	b.checkStandbyNameNodeWebUI()
 	b.checkHadoopURLRedirects("http://" + c.http)
 	b.checkScreenshots(t, "http://"+c.http+"/")
@@ -394,6 +395,32 @@ func (b *browser) checkArraysOnRedundancyPage() {
 		require.Regexp(b.t, want, text)
 		b.visitPage("#/namenodes")
 	}
+}
+
+// checkRisksOfDownDataNodes checks that the pages count the groups that have no redundancy left
+// while DataNodes are down, and that the table of risks says which files it omits.
+func (b *browser) checkRisksOfDownDataNodes() {
+	b.t.Helper()
+	for route, want := range map[string]string{
+		"#/":           `No redundancy left\s+0 to 3`,
+		"#/redundancy": `(?s)replication factor of 1 are not counted.*that are down\s+5\s.*No redundancy left\s+0 to 2`,
+	} {
+		b.visitPage("#/namenodes")
+		text := evalJS[string](b, fmt.Sprintf(`{
+			const real = fetch;
+			fetch = async (...args) => {
+				const d = await (await real(...args)).json();
+				const DownRisk = { Lost: 0, Last: 0, Reduced: 0,
+					Degraded: 5, CriticalParityGroups: 1, CriticalBlockGroups: 2 };
+				const Risks = [{ Node: '127.0.0.1:1', Blocks: 1, Bytes: 1 }];
+				return new Response(JSON.stringify({ ...d, Risks, Blocks: { ...d.Blocks, Groups: 2, DownRisk } }));
+			};
+			location.hash = '%s';
+			%s.finally(() => { fetch = real; });
+		}`, route, pageTextPromise))
+		require.Regexp(b.t, want, text)
+	}
+	b.visitPage("#/namenodes")
 }
 
 // downloadAccessibilityChecker fetches axe-core from the npm registry.

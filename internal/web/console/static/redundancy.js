@@ -41,7 +41,9 @@ export function render(d, route) {
         { id: 'lost', label: 'Blocks at risk', num: true, by: (r) => r.Blocks, cell: (r) => formatCount(r.Blocks) },
         { id: 'bytes', label: 'Data at risk', num: true, by: (r) => r.Bytes, cell: (r) => formatBytes(r.Bytes) },
         { id: 'of', label: 'Example files', cell: (r) => h('span', null, (r.Files ?? []).map((f, i) => [i > 0 && ', ', fileLink(route, f)])) },
-      ], d.Risks), !d.AllRisks && mutedNote('Only some of the low-redundancy blocks were examined, so more data may be at risk.')),
+      ], d.Risks),
+      mutedNote('Files with a replication factor of 1 are not counted while their DataNode is running, although its failure would lose them too. Run fs fsck / -protection to find them.'),
+      !d.AllRisks && mutedNote('Only some of the low-redundancy blocks were examined, so more data may be at risk.')),
     arrays.length > 0 && section('RAID-5 arrays',
       sortableTable(route, 'RAID-5 arrays', [
         { id: 'node', label: 'DataNode', by: (a) => a.Node, cell: (a) => dataNodeLinks(route, a.Node) },
