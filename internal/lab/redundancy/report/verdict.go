@@ -16,7 +16,8 @@ import (
 // over the whole plausible range of the failure rates.
 const (
 	oneMachineVerdict = "On one machine, use hardware-style RAID-5, and keep backups. An array " +
-		"survives the loss of a disk, and the software schemes need more machines."
+		"survives the loss of a disk, and needs only one DataNode. Most of the expected loss is " +
+		"then that of the whole machine, which no scheme survives."
 
 	oneRackVerdict = "On three to five machines in one rack, use three replicas, and keep a " +
 		"backup elsewhere. Three replicas survive the loss of two machines, and no scheme is " +

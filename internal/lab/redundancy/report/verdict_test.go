@@ -57,8 +57,20 @@ func findLeastLossRatio(t *testing.T, c *fleet.Comparison, a, b result.Scheme) f
 func TestOneMachineVerdictHoldsOverThePlausibleRange(t *testing.T) {
 	c := compareSchemes(resizeCluster(1, 1), result.Schemes()...)
 	require.Equal(t, oneMachineVerdict, chooseVerdict(c))
-	assert.Nil(t, c.FindBaseline(), "no software scheme fits")
+	assert.Nil(t, c.FindBaseline(), "no software scheme fits on one DataNode")
 	assert.Equal(t, fleet.Lower, c.CompareLoss(result.RAIDNode, result.None).Order())
+
+	// The loss of the whole machine accounts for most of the expected loss.
+	array := c.LookUp(result.RAIDNode).Layout
+	for _, cluster := range varyRates(c.Cluster) {
+		all, err := cluster.Estimate(array)
+		require.NoError(t, err)
+
+		failOnlyDisks(&cluster)
+		disksOnly, err := cluster.Estimate(array)
+		require.NoError(t, err)
+		require.Less(t, disksOnly.LostShare(), all.LostShare()/2)
+	}
 }
 
 func TestOneRackVerdictHoldsOverThePlausibleRange(t *testing.T) {
