@@ -100,7 +100,7 @@ func TestOneRackVerdictHoldsOverThePlausibleRange(t *testing.T) {
 	}
 }
 
-// The README says that arrays win on these clusters if a third replica does not fit.
+// The redundancy page says that arrays win on these clusters if a third replica does not fit.
 func TestArraysWinOnFewMachinesOrInTwoRacks(t *testing.T) {
 	for _, size := range [][2]int{{2, 1}, {3, 1}, {4, 1}, {4, 2}, {12, 2}} {
 		c := compareSchemes(resizeCluster(size[0], size[1]), result.Schemes()...)
