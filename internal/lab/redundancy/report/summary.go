@@ -219,8 +219,9 @@ func (r *Report) describeProtectionTable() string {
 	}
 
 	return strings.TrimSpace(fmt.Sprintf(
-		"Lost: mean share of the data (%d nodes, %d racks), as in %d of %d live failures. "+
-			"Risk (of any loss) and expected loss are modeled per year. Mixed: log-normal sizes. %s",
+		"A failure loses the given share of the data on average (%d nodes, %d racks); "+
+			"%d of %d live failures lost what was predicted. The risk of any loss and the "+
+			"expected loss are modeled per year. Mixed files have log-normal sizes. %s",
 		r.Run.Setup.Datanodes, r.Run.Setup.Racks, confirmed, injected, DescribeSectorRisk(r.Fleet)))
 }
 
