@@ -21,6 +21,7 @@ func (r results) formatComparison() string {
 	rows := [][]string{
 		{"**A NameNode with a million files**", "", ""},
 		formatRow("Resident memory", restartBenchmark.name, selectFigure("resident"), " MB"),
+		formatRow("Live heap", restartBenchmark.name, selectFigure("heap"), " MB"),
 		formatRow("Restart, replaying 500,000 changes", restartBenchmark.name, selectFigure("replay"), " s"),
 		{"**One client, three replicas**", "", ""},
 		formatRow("Write 4 KiB files", "java/write/1", rate, "/s"),
