@@ -266,7 +266,10 @@ func (r results) formatLosses() string {
 func (r results) drawChart(name string, benchmarks []benchmark) []byte {
 	var ratios []report.Ratio
 	for _, b := range benchmarks {
-		ratios = append(ratios, r.compareRates(b)...)
+		for _, ratio := range r.compareRates(b) {
+			ratio.Label = strings.ReplaceAll(ratio.Label, "`", "") // a chart does not render Markdown
+			ratios = append(ratios, ratio)
+		}
 	}
 	title := "Redoubt's throughput divided by the other system's: median and range of the rounds."
 	if r.hasSmokeTest() {
