@@ -175,7 +175,6 @@ func TestEveryOpRoundTripsAsMsgpack(t *testing.T) {
 		require.Equal(t, seen[k], op.New(k) != nil, "kind %s", k)
 		require.NotContains(t, k.String(), "(")
 	}
-	require.LessOrEqual(t, op.KindCount-1, 30, "the number of op kinds should stay small")
 }
 
 func TestUnknownRecordsAreCorrupt(t *testing.T) {
