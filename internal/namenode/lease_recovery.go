@@ -668,7 +668,8 @@ func (m *leaseManager) releaseLeasesOfHolder(ctx context.Context, holder string)
 	}
 }
 
-// completeCommittedBlocks completes the committed blocks that have reached minimum replication.
+// completeCommittedBlocks completes the committed blocks that have reached minimum replication and
+// are overdue, which means that their writer's next addBlock or complete has not done so in time.
 func (m *leaseManager) completeCommittedBlocks(ctx context.Context, now time.Time) {
 	if m.safeMode.IsOn() {
 		return

@@ -121,6 +121,7 @@ func (s *BlockGroupScrubber) ScheduleScrubs(
 		case r == nil:
 			s.cursor = 0
 		case !id.IsStriped() || id.Index() != 0:
+			// Only block groups are scrubbed here, and each counts once, at its first internal block.
 		case s.skip > 0:
 			s.skip--
 		default:

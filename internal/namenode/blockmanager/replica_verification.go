@@ -243,6 +243,9 @@ func (m *Manager) processVerifiedReplica(s *storage, b dfs.Block) {
 	}
 
 	*slot |= slotVerified
+
+	// A refuted replica stays corrupt, because matching checksums do not show that it agrees with
+	// its parity. So does one whose deletion has been sent, because it may vanish at any moment.
 	bad, corrupt := m.replicas.findCorruptReplica(b.ID, s)
 	if !corrupt || bad.refuted || *slot&slotSent != 0 {
 		return

@@ -232,6 +232,8 @@ func (m *Manager) Issue(ctx context.Context, c *protocol.Caller, renewer string)
 		return nil, err
 	}
 
+	// The token records the full name of the user who authenticated. That user is the owner, unless
+	// it impersonates another: then it is the real user, and the owner keeps the name it was given.
 	if c.Auth != nil && c.RealUser == "" {
 		id.Owner = c.Auth.Principal
 	} else if c.Auth != nil && c.Auth.Method == protocol.AuthKerberos {
