@@ -32,7 +32,7 @@ func (s *Store) writeBackReplica(r *replica) {
 	}
 
 	names := []string{r.dataPath(), r.metaPath()}
-	if r.tail.dirty {
+	if r.partialChunk.dirty {
 		names = append(names, r.vol.partialChunkChecksumFilePath(r.id))
 	}
 	for _, name := range names {

@@ -410,9 +410,9 @@ func applyRandomOperation(s *Store, id uint64, stamps *atomic.Uint64, rng *rand.
 
 func FuzzDecoders(f *testing.F) {
 	sum, _ := newChunkChecksummer(dfs.ChecksumCRC32C, 512)
-	tail := encodePartialChunkChecksum(3, 4)
+	partialSum := encodePartialChunkChecksum(3, 4)
 	for _, seed := range []string{"blk_1", "blk_1_2.meta", "blk_1.tail", "blk_", "blk_+1", "blk__1.meta", "blk_1_+2.meta",
-		string(sum.encodeMetaHeader()), string(tail[:]), "layoutVersion=-57\nclusterID=CID\\:1\n#x\n"} {
+		string(sum.encodeMetaHeader()), string(partialSum[:]), "layoutVersion=-57\nclusterID=CID\\:1\n#x\n"} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

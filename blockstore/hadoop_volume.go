@@ -65,7 +65,7 @@ func (r *replica) mergePartialChunkChecksumLocked() (err error) {
 	r.mu.Lock()
 	usable := r.broken == nil && !r.removed
 	r.mu.Unlock()
-	if !usable || !r.tail.dirty || r.syncFailed {
+	if !usable || !r.partialChunk.dirty || r.syncFailed {
 		return nil
 	}
 

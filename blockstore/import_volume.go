@@ -179,8 +179,8 @@ func (s *Store) copyToQuarantine(b dfs.Block, from vfs.FS, files replicaFiles) e
 	}
 
 	to := vol.replicaPaths(b, inTmp)
-	if files.tail != "" {
-		if err := copyFile(files.tail, to.tail); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if files.partialSum != "" {
+		if err := copyFile(files.partialSum, to.partialSum); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -189,8 +189,8 @@ func (s *Store) copyToQuarantine(b dfs.Block, from vfs.FS, files replicaFiles) e
 
 func (v *volume) replicaPaths(b dfs.Block, dir replicaDir) replicaFiles {
 	return replicaFiles{
-		data: v.dataPath(b.ID, dir),
-		meta: v.metaPath(b.ID, b.GenStamp, dir),
-		tail: v.partialChunkChecksumFilePath(b.ID),
+		data:       v.dataPath(b.ID, dir),
+		meta:       v.metaPath(b.ID, b.GenStamp, dir),
+		partialSum: v.partialChunkChecksumFilePath(b.ID),
 	}
 }

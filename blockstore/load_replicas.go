@@ -30,10 +30,10 @@ const scanWorkers = 4
 // blockFiles lists the files that a volume holds for one block. Startup uses it only for blocks
 // whose write, append or deletion was interrupted by a crash.
 type blockFiles struct {
-	id    dfs.BlockID
-	data  [2]int64 // size of the data file in rbw/ and in finalized/; -1 if absent
-	metas []metaFileInfo
-	tail  bool
+	id         dfs.BlockID
+	data       [2]int64 // size of the data file in rbw/ and in finalized/; -1 if absent
+	metas      []metaFileInfo
+	partialSum bool
 }
 
 type metaFileInfo struct {
@@ -223,7 +223,7 @@ func indexFileByBlockID(
 	case metaFile:
 		files.metas = append(files.metas, metaFileInfo{parsed.genStamp, dir, entry.Size})
 	case tailFile:
-		files.tail = true
+		files.partialSum = true
 	}
 	return blocks
 }
@@ -498,14 +498,14 @@ func (s *Store) quarantineUnpairedBlockFiles(vol *volume, files *blockFiles) err
 		}
 	}
 
-	if files.tail && len(vol.quarantine.listFiles(files.id)) > 0 {
+	if files.partialSum && len(vol.quarantine.listFiles(files.id)) > 0 {
 		return vol.quarantineFile(vol.partialChunkChecksumFilePath(files.id))
 	}
 	return vol.removePartialChunkChecksumFile(files)
 }
 
 func (v *volume) removePartialChunkChecksumFile(f *blockFiles) error {
-	if !f.tail {
+	if !f.partialSum {
 		return nil
 	}
 	err := v.fs.Remove(v.partialChunkChecksumFilePath(f.id))

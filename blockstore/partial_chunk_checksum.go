@@ -10,7 +10,7 @@ import (
 	"redoubt/vfs"
 )
 
-// tail protects the checksum of a partial last chunk that has been synced.
+// partialChunkChecksum protects the checksum of a partial last chunk that has been synced.
 //
 //	synced             |---- chunk ---- abc|         meta file: checksum of "abc"
 //	then written       |---- chunk ---- abcdef|      new checksum of "abcdef"
@@ -18,13 +18,13 @@ import (
 // If the new checksum overwrote the old one and the power then failed, the disk might have the new
 // checksum but not "def", and the synced "abc" could no longer be verified. The new checksum is
 // therefore stored in blk_<id>.tail, and moves to the meta file only after a Sync has made the data
-// durable. The tail file is never synced, because it only has to survive a process crash. Its
+// durable. That file is never synced, because it only has to survive a process crash. Its
 // format is:
 //
 //	 0  8  chunk index, big-endian
 //	 8  4  the chunk's newer checksum
 //	12  4  CRC32C of the above
-type tail struct {
+type partialChunkChecksum struct {
 	// pinned means that a sync ended in the middle of a chunk, so that chunk's checksum in the meta
 	// file must not be overwritten until the next sync.
 	pinned bool
@@ -37,9 +37,9 @@ type tail struct {
 	exists bool // the partial chunk's checksum file, blk_<id>.tail, may exist
 }
 
-const tailSize = 16
+const tailFileSize = 16
 
-func encodePartialChunkChecksum(chunkIndex int64, crc uint32) (b [tailSize]byte) {
+func encodePartialChunkChecksum(chunkIndex int64, crc uint32) (b [tailFileSize]byte) {
 	binary.BigEndian.PutUint64(b[:], uint64(chunkIndex))
 	binary.BigEndian.PutUint32(b[8:], crc)
 	binary.BigEndian.PutUint32(b[12:], crc32.Checksum(b[:12], protocol.Castagnoli))
@@ -47,7 +47,8 @@ func encodePartialChunkChecksum(chunkIndex int64, crc uint32) (b [tailSize]byte)
 }
 
 func decodePartialChunkChecksum(b []byte) (chunkIndex int64, crc uint32, ok bool) {
-	if len(b) != tailSize || crc32.Checksum(b[:12], protocol.Castagnoli) != binary.BigEndian.Uint32(b[12:]) {
+	if len(b) != tailFileSize ||
+		crc32.Checksum(b[:12], protocol.Castagnoli) != binary.BigEndian.Uint32(b[12:]) {
 		return 0, 0, false
 	}
 	return int64(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[8:]), true
@@ -56,7 +57,7 @@ func decodePartialChunkChecksum(b []byte) (chunkIndex int64, crc uint32, ok bool
 // savePartialChunkChecksumLocked saves the new checksum of a chunk that has grown since it was
 // synced. It writes to the replica's .tail file, so that the meta file keeps the synced checksum.
 func (r *replica) savePartialChunkChecksumLocked(crc uint32) error {
-	if r.tail.file == nil {
+	if r.partialChunk.file == nil {
 		if err := r.vol.finishDeletions(r.id); err != nil { // that of an earlier .tail file
 			return err
 		}
@@ -68,21 +69,21 @@ func (r *replica) savePartialChunkChecksumLocked(crc uint32) error {
 		if err != nil {
 			return err
 		}
-		r.tail.file, r.tail.exists = f, true
+		r.partialChunk.file, r.partialChunk.exists = f, true
 	}
 
-	encoded := encodePartialChunkChecksum(r.tail.chunk, crc)
-	if _, err := r.tail.file.WriteAt(encoded[:], 0); err != nil {
+	encoded := encodePartialChunkChecksum(r.partialChunk.chunk, crc)
+	if _, err := r.partialChunk.file.WriteAt(encoded[:], 0); err != nil {
 		return err
 	}
-	r.tail.dirty, r.tail.crc = true, crc
+	r.partialChunk.dirty, r.partialChunk.crc = true, crc
 	return nil
 }
 
 // replaceSyncedChecksumLocked stands in for savePartialChunkChecksumLocked on a disk without room
 // for a .tail file. It syncs the data, after which the meta file may take the new checksum.
 func (r *replica) replaceSyncedChecksumLocked(crc uint32) error {
-	chunk := r.tail.chunk
+	chunk := r.partialChunk.chunk
 	if err := r.data.Sync(); err != nil {
 		r.syncFailed = true
 		r.vol.wal.recordFailedSync(r.id)
@@ -93,20 +94,20 @@ func (r *replica) replaceSyncedChecksumLocked(crc uint32) error {
 		return err
 	}
 	r.removePartialChunkChecksumFileLocked() // until now, it had the only checksum of flushed bytes
-	r.tail.pinned, r.tail.chunk = true, chunk
+	r.partialChunk.pinned, r.partialChunk.chunk = true, chunk
 	return nil
 }
 
 // commitPartialChunkChecksumLocked writes the updated checksum of a partly synced chunk to the meta
 // file; until now it was kept in the separate .tail file. The chunk's data must already be synced.
 func (r *replica) commitPartialChunkChecksumLocked() error {
-	if !r.tail.dirty {
+	if !r.partialChunk.dirty {
 		return nil
 	}
-	if err := r.writeChunkChecksumLocked(r.tail.chunk, r.tail.crc); err != nil {
+	if err := r.writeChunkChecksumLocked(r.partialChunk.chunk, r.partialChunk.crc); err != nil {
 		return err
 	}
-	r.tail.dirty = false
+	r.partialChunk.dirty = false
 	return nil
 }
 
@@ -121,20 +122,20 @@ func (r *replica) writeChunkChecksumLocked(chunkIndex int64, crc uint32) error {
 // partial last chunk. It is called after a sync, so that the synced bytes stay verifiable after a
 // crash.
 func (r *replica) protectSyncedChecksumLocked() {
-	r.tail.pinned = r.written%r.sum.chunk != 0
-	r.tail.chunk = r.written / r.sum.chunk
+	r.partialChunk.pinned = r.written%r.sum.chunk != 0
+	r.partialChunk.chunk = r.written / r.sum.chunk
 }
 
 // removePartialChunkChecksumFileLocked deletes the .tail file, which holds a partial chunk's
 // unsynced checksum. If that fails, RetryDeletions deletes the file.
 func (r *replica) removePartialChunkChecksumFileLocked() {
-	if r.tail.file != nil {
-		_ = r.tail.file.Close()
+	if r.partialChunk.file != nil {
+		_ = r.partialChunk.file.Close()
 	}
-	if r.tail.exists {
+	if r.partialChunk.exists {
 		_ = r.deleteFile(r.vol.partialChunkChecksumFilePath(r.id)) // a leftover file is harmless
 	}
-	r.tail = tail{}
+	r.partialChunk = partialChunkChecksum{}
 }
 
 // readPartialChunkChecksumFile reads the unsynced checksum of a partial chunk from a replica's

@@ -321,8 +321,8 @@ func (s *Store) checksumAfterTruncationLocked(r *replica, length int64) (uint32,
 	}
 
 	want := chunkChecksumAt(stored[:], 0)
-	if r.tail.dirty && r.tail.chunk == chunkIndex {
-		want = r.tail.crc
+	if r.partialChunk.dirty && r.partialChunk.chunk == chunkIndex {
+		want = r.partialChunk.crc
 	}
 	if r.sum.computeCRC(buf) != want {
 		err := dfs.Errorf(dfs.Corrupt, "Checksum error in %s at offset %d", r.id, start)
@@ -351,14 +351,14 @@ func (s *Store) truncateReplicaLocked(r *replica, length int64) error {
 	hasUnsynced := r.synced < received // a reload also finds the bytes that were to be cut
 	r.synced = min(r.synced, length)
 	r.logged = 0
-	if length < received || r.mayHaveExcess || r.tail.dirty {
+	if length < received || r.mayHaveExcess || r.partialChunk.dirty {
 		if err := r.truncateFilesLocked(length, crc); err != nil {
 			r.syncFailed = hasUnsynced || r.vol.redundant != nil
 			return s.markReplicaUnusableLocked(r, "cut", err)
 		}
 	}
 
-	r.tail.dirty = false
+	r.partialChunk.dirty = false
 	r.mayHaveExcess = false
 	r.dirty = true
 	r.written = length
@@ -382,7 +382,7 @@ func (r *replica) truncateFilesLocked(length int64, lastChunkCRC uint32) error {
 		return err
 	}
 
-	if r.tail.dirty && r.tail.chunk < length/r.sum.chunk {
+	if r.partialChunk.dirty && r.partialChunk.chunk < length/r.sum.chunk {
 		if err := r.commitPartialChunkChecksumLocked(); err != nil {
 			return err
 		}

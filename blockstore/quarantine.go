@@ -255,15 +255,15 @@ func (b quarantinedBlock) listReplicas() (list []dfs.Block) {
 	return list
 }
 
-// replicaFiles holds the paths of a replica's files. tail may be empty, or name no file.
-type replicaFiles struct{ data, meta, tail string }
+// replicaFiles holds the paths of a replica's files. partialSum may be empty, or name no file.
+type replicaFiles struct{ data, meta, partialSum string }
 
 // findLongestReplica returns the combination of files that has the most verified bytes under a
 // generation stamp, and the replica that they form. It reads all candidates.
 func (b quarantinedBlock) findLongestReplica(genStamp dfs.GenStamp) (replicaFiles, *replica, error) {
-	tails := []string{""}
+	partialSums := []string{""}
 	for _, f := range b.selectFiles(tailFile) {
-		tails = append(tails, b.vol.quarantinePath(f.Name))
+		partialSums = append(partialSums, b.vol.quarantinePath(f.Name))
 	}
 
 	var candidates []replicaFiles
@@ -272,11 +272,11 @@ func (b quarantinedBlock) findLongestReplica(genStamp dfs.GenStamp) (replicaFile
 			continue
 		}
 		for _, data := range b.selectFiles(dataFile) {
-			for _, tail := range tails {
+			for _, partialSum := range partialSums {
 				candidates = append(candidates, replicaFiles{
-					data: b.vol.quarantinePath(data.Name),
-					meta: b.vol.quarantinePath(meta.Name),
-					tail: tail,
+					data:       b.vol.quarantinePath(data.Name),
+					meta:       b.vol.quarantinePath(meta.Name),
+					partialSum: partialSum,
 				})
 			}
 		}

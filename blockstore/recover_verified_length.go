@@ -45,19 +45,19 @@ func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
 		return err
 	}
 
-	tailChunk, tailCRC, hasTail, err := r.vol.readPartialChunkChecksumFile(files.tail)
+	partialChunk, partialCRC, hasPartialSum, err := r.vol.readPartialChunkChecksumFile(files.partialSum)
 	if err != nil {
 		return err
 	}
 	// Assume that the partial chunk's checksum file (.tail) exists, so that it is deleted later.
 	// Deleting a missing file is harmless.
-	r.tail.exists = true
+	r.partialChunk.exists = true
 
 	finder := validLengthFinder{r: r, data: data, meta: meta}
-	if hasTail {
-		finder.tailChunk = tailChunk
-		finder.tailCRC = tailCRC
-		finder.hasTail = true
+	if hasPartialSum {
+		finder.partialChunk = partialChunk
+		finder.partialCRC = partialCRC
+		finder.hasPartialSum = true
 	}
 	if err := finder.verifyChunks(); err != nil {
 		return err
@@ -68,11 +68,11 @@ func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
 
 // validLengthFinder finds how many bytes of an unfinalized replica match their checksums.
 type validLengthFinder struct {
-	r          *replica
-	data, meta vfs.File
-	hasTail    bool
-	tailChunk  int64
-	tailCRC    uint32
+	r             *replica
+	data, meta    vfs.File
+	hasPartialSum bool
+	partialChunk  int64
+	partialCRC    uint32
 }
 
 // verifyChunks checks a replica's chunks against their checksums and stops at the first mismatch.
@@ -119,8 +119,8 @@ func (v *validLengthFinder) verifyChunks() error {
 // countChunksThroughPartialChunk returns the number of chunks up to and including the chunk whose
 // checksum is in the replica's .tail file, or 0 if there is no such file.
 func (v *validLengthFinder) countChunksThroughPartialChunk() int64 {
-	if v.hasTail {
-		return v.tailChunk + 1
+	if v.hasPartialSum {
+		return v.partialChunk + 1
 	}
 	return 0
 }
@@ -138,12 +138,12 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 	}
 
 	candidates := []uint32{metaFileCRC}
-	if v.hasTail && index == v.tailChunk {
-		candidates = append(candidates, v.tailCRC)
-		r.tail.dirty = true
-		r.tail.chunk = index
-		r.tail.crc = v.tailCRC
-		if crc == v.tailCRC {
+	if v.hasPartialSum && index == v.partialChunk {
+		candidates = append(candidates, v.partialCRC)
+		r.partialChunk.dirty = true
+		r.partialChunk.chunk = index
+		r.partialChunk.crc = v.partialCRC
+		if crc == v.partialCRC {
 			r.written += int64(len(chunk))
 			return full
 		}
@@ -151,9 +151,9 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 
 	n, which := longestPrefixMatchingChecksum(r.sum, chunk, candidates)
 	r.written += int64(n)
-	if index == v.tailChunk {
-		matchesTail := which == 1 && n > 0
-		r.tail.dirty = r.tail.dirty && matchesTail
+	if index == v.partialChunk {
+		matchesPartialSum := which == 1 && n > 0
+		r.partialChunk.dirty = r.partialChunk.dirty && matchesPartialSum
 	}
 	return false
 }

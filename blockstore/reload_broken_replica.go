@@ -91,7 +91,7 @@ func (r *replica) reloadStateFromFilesLocked() error {
 		dir:           inRBW,
 		mayHaveExcess: true,
 		sum:           loaded.sum,
-		tail:          loaded.tail,
+		partialChunk:  loaded.partialChunk,
 		written:       loaded.written,
 		synced:        min(r.synced, loaded.written),
 		usedBytes:     r.usedBytes,
@@ -117,7 +117,7 @@ func (r *replica) removeListedFilesLocked(files *blockFiles) error {
 	r.closeFilesLocked()
 
 	var names []string
-	if files.tail {
+	if files.partialSum {
 		names = append(names, r.vol.partialChunkChecksumFilePath(r.id))
 	}
 	for _, dir := range []replicaDir{inRBW, inFinalized} {

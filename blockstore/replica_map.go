@@ -108,7 +108,7 @@ type onDisk struct {
 	// partial is the checksum of the replica's last chunk, if that chunk is not full. It is updated
 	// with the next packet's bytes, so the chunk need not be reread. It is valid only for a writer.
 	partial         uint32
-	tail            tail
+	partialChunk    partialChunkChecksum
 	writebackOffset int64 // kernel write-back of the data file has started up to this offset
 	// usedBytes is the amount that this replica has added to its volume's used space. It is stored
 	// so that the same amount can be subtracted later.
@@ -205,14 +205,14 @@ func (r *replica) stopWriterLocked() {
 }
 
 func (r *replica) closeFilesLocked() {
-	for _, f := range []vfs.File{r.data, r.meta, r.tail.file} {
+	for _, f := range []vfs.File{r.data, r.meta, r.partialChunk.file} {
 		if f != nil {
 			_ = f.Close() // close errors are harmless: data that must be durable was synced
 		}
 	}
 	r.data = nil
 	r.meta = nil
-	r.tail.file = nil
+	r.partialChunk.file = nil
 }
 
 // updateSpaceUsageLocked updates the volume's used space for the replica's new length. It also

@@ -234,8 +234,8 @@ func (s *Store) openReplicaFiles(
 		return nil, err
 	}
 
-	if r.tail.dirty {
-		reader.pending = checksumOverride{r.tail.chunk, r.tail.crc}
+	if r.partialChunk.dirty {
+		reader.pending = checksumOverride{r.partialChunk.chunk, r.partialChunk.crc}
 	}
 	if err := reader.setRange(opts, max(info.Visible, opts.Offset+opts.Length), exactEnd); err != nil {
 		_ = reader.Close()

@@ -322,7 +322,7 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 	firstChunk := r.written / r.sum.chunk
 	// Part of this chunk is already synced, so its checksum in the meta file must stay valid. Keep
 	// the new checksum in a separate .tail file until the next sync.
-	if r.tail.pinned && firstChunk == r.tail.chunk {
+	if r.partialChunk.pinned && firstChunk == r.partialChunk.chunk {
 		err := r.savePartialChunkChecksumLocked(chunkChecksumAt(metaSums, 0))
 		if isDiskFull(err) {
 			err = r.replaceSyncedChecksumLocked(chunkChecksumAt(metaSums, 0))
@@ -430,7 +430,7 @@ func (w *Writer) Sync() error {
 // replace an older one before its data is durable:
 //
 //  1. Sync the data file.
-//  2. Move the tail's checksum to the meta file.
+//  2. Move the partial chunk's checksum to the meta file.
 //  3. Sync the meta file.
 //  4. Sync the directory, if the names are new.
 //
@@ -460,7 +460,7 @@ func (s *Store) syncReplicaLocked(r *replica, syncDir bool) error {
 // syncFilesLocked performs steps 1 to 3 of syncReplicaLocked. Unless commit is set, it ends with a
 // barrier instead of a sync.
 func (r *replica) syncFilesLocked(commit bool) error {
-	if !r.tail.dirty {
+	if !r.partialChunk.dirty {
 		_ = vfs.FlushHint(r.data, 0, 0) // the syncs report the errors
 		_ = vfs.FlushHint(r.meta, 0, 0)
 	}
@@ -544,7 +544,7 @@ func (r *replica) removeTemporaryFilesLocked() {
 // data is harmless, whereas data without a meta file would look like corruption.
 func (r *replica) removeFilesLocked() error {
 	r.closeFilesLocked()
-	if r.tail.exists {
+	if r.partialChunk.exists {
 		// Ignore the error: a leftover .tail file is harmless.
 		_ = r.deleteFile(r.vol.partialChunkChecksumFilePath(r.id))
 	}

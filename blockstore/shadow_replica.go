@@ -26,12 +26,12 @@ func (w *Writer) finalizeReplacementReplica(state dfs.ReplicaState, dir replicaD
 		id:  r.id &^ replacementIDBit,
 		vol: r.vol,
 		onDisk: onDisk{
-			dir:     dir,
-			sum:     r.sum,
-			written: r.written,
-			synced:  r.synced,
-			partial: r.partial,
-			tail:    r.tail,
+			dir:          dir,
+			sum:          r.sum,
+			written:      r.written,
+			synced:       r.synced,
+			partial:      r.partial,
+			partialChunk: r.partialChunk,
 		},
 		status: status{
 			genStamp: r.genStamp,

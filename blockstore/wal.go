@@ -165,8 +165,8 @@ func (r *replica) readWALRecordLocked(offset int64, buf *[]byte) (walRecord, err
 	if err := vfs.ReadFull(r.meta, rec.sums, metaOffset); err != nil {
 		return rec, err
 	}
-	if r.tail.dirty {
-		putChunkChecksum(rec.sums, r.tail.chunk-offset/r.sum.chunk, r.tail.crc)
+	if r.partialChunk.dirty {
+		putChunkChecksum(rec.sums, r.partialChunk.chunk-offset/r.sum.chunk, r.partialChunk.crc)
 	}
 
 	// After a failed write-back, the page cache may have lost the bytes. Only a sync reports that.
