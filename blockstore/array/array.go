@@ -59,7 +59,8 @@ type Array struct {
 	mu sync.Mutex
 	namespace
 
-	rebuild rebuilder
+	background backgroundTasks
+	rebuild    rebuilder
 
 	eventMu sync.Mutex // serializes calls of Config.OnEvent
 }
@@ -126,7 +127,7 @@ func (a *Array) emitEvent(e Event) {
 // It also syncs files that were closed without a sync, so that a clean shutdown loses nothing.
 // Callers should still sync, because a crash skips Close.
 func (a *Array) Close() error {
-	a.rebuild.stop()
+	a.stopBackgroundTasks()
 
 	a.mu.Lock()
 	if a.closed {

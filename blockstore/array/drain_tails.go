@@ -42,10 +42,10 @@ func (a *Array) fitLogBudgetToDisks(capacity int64) {
 // startDrainIfDueLocked starts a drain if half of the budget is spent. Without a complete reserve,
 // the disks have no room for the stripes. The caller must hold Array.mu.
 func (a *Array) startDrainIfDueLocked() {
-	isDue := a.tree.tailCost > a.logBudget.Load()/2 && a.reserved.Load() > 0
+	isDue := a.tree.tailCost > a.logBudget.Load()/2 && a.isReserveComplete()
 	if isDue && !a.isDraining {
 		a.isDraining = true
-		a.rebuild.runInBackgroundLocked(func() {
+		a.runInBackgroundLocked(func() {
 			_ = a.drainTails() // the tails stay in the log, and a later commit tries again
 
 			a.mu.Lock()
@@ -63,7 +63,7 @@ func (a *Array) drainTails() error {
 	a.mu.Unlock()
 
 	for batch := range slices.Chunk(ids, drainBatchFiles) {
-		if err := cmp.Or(a.rebuild.ctx.Err(), a.checkAtMostOneDiskLost()); err != nil {
+		if err := cmp.Or(a.background.ctx.Err(), a.checkAtMostOneDiskLost()); err != nil {
 			return err
 		}
 		if err := a.drainFiles(batch); err != nil {

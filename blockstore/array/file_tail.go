@@ -131,7 +131,7 @@ func (a *Array) queueTailCommitLocked(file *inode, state *fileState) (isQueued b
 // must hold Array.mu.
 func (a *Array) hasRoomForTailLocked(file *inode, size int) bool {
 	// A full disk continues its log in the reserve, most of which must remain for deletions.
-	sparesReserve := a.reserved.Load() > 0 && int64(len(a.pending)) < a.baseReserve()/4
+	sparesReserve := a.isReserveComplete() && int64(len(a.pending)) < a.baseReserve()/4
 	growth := computeTailCost(size) - computeTailCost(len(file.loggedTail))
 	return sparesReserve && a.tree.tailCost+growth <= a.logBudget.Load()
 }

@@ -161,7 +161,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 
 	a.durable.Store(upTo)
 	a.sinceCheckpoint += int64(len(batch))
-	if a.reserved.Load() > 0 { // an incomplete reserve is restored only when space has been freed
+	if a.isReserveComplete() { // an incomplete reserve is restored only when space has been freed
 		a.createReservedSpaceFilesLocked()
 	}
 	return nil
@@ -185,7 +185,7 @@ func (a *Array) isCheckpointDueLocked() bool {
 	minHistory := a.checkpointAfter
 	if a.logsTails.Load() {
 		minHistory = min(minHistory, a.logBudget.Load())
-		if a.reserved.Load() == 0 {
+		if !a.isReserveComplete() {
 			minHistory = min(minHistory, a.baseReserve()/8)
 		}
 	}
@@ -337,6 +337,10 @@ const (
 
 // baseReserve returns the bytes that each disk reserves in addition to those for a checkpoint.
 func (a *Array) baseReserve() int64 { return cmp.Or(a.cfg.reservedSpace, ballastSize) }
+
+// isReserveComplete reports whether every disk has its whole placeholder file. That says nothing
+// about free space: the reserve of a disk that has just filled up is still complete.
+func (a *Array) isReserveComplete() bool { return a.reserved.Load() > 0 }
 
 // checkpointReserveLocked returns the bytes to reserve for the next checkpoint, without which a full
 // array could neither be opened nor continue its log. A checkpoint is about as large as the log

@@ -251,7 +251,7 @@ func (a *Array) markDiskFailed(disk *memberDisk, err error) error {
 
 	if oldState != Failed {
 		a.emitEvent(Event{Kind: MemberFailed, Dir: disk.dir, Err: err})
-		a.rebuild.runInBackground(func() { a.closeFailedDisk(disk) })
+		a.runInBackground(func() { a.closeFailedDisk(disk) })
 		a.rebuild.scheduleSpareActivation()
 	}
 	return nil

@@ -2,6 +2,7 @@ package array
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ func Open(cfg Config) (*Array, error) {
 			subdirFiles: map[uint64]int{},
 		},
 	}
+	a.background.ctx, a.background.cancel = context.WithCancel(context.Background())
 	a.rebuild.init(a)
 	a.fitLogBudgetToDisks(math.MaxInt64) // until their capacity is first asked for
 
@@ -53,6 +55,7 @@ func Open(cfg Config) (*Array, error) {
 		return nil, err
 	}
 
+	a.enableBackgroundTasks()
 	a.rebuild.resumeRebuildOrActivateSpare()
 	return a, nil
 }

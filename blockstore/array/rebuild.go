@@ -28,11 +28,7 @@ const (
 //	file IDs    0 ...... rebuiltID ...... firstNewID ...... nextID
 //	             rebuilt           to do            created since it joined
 type rebuilder struct {
-	a             *Array
-	ctx           context.Context
-	cancel        context.CancelFunc
-	wg            sync.WaitGroup
-	sparesEnabled bool // hot spares are allowed to replace failed disks; guarded by Array.mu
+	a *Array
 
 	mu        sync.Mutex
 	status    dfs.ArrayRebuild
@@ -45,16 +41,8 @@ type rebuilder struct {
 
 func (r *rebuilder) init(a *Array) {
 	r.a = a
-	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.idle = make(chan struct{})
 	close(r.idle)
-}
-
-func (r *rebuilder) stop() {
-	r.a.mu.Lock()
-	r.cancel()
-	r.a.mu.Unlock()
-	r.wg.Wait()
 }
 
 func (r *rebuilder) progress() dfs.ArrayRebuild {
@@ -89,10 +77,6 @@ func (r *rebuilder) wait(ctx context.Context) error {
 // resumeRebuildOrActivateSpare continues an interrupted rebuild, or replaces a failed disk: with
 // itself if it has returned, and otherwise with a spare.
 func (r *rebuilder) resumeRebuildOrActivateSpare() {
-	r.a.mu.Lock()
-	r.sparesEnabled = true
-	r.a.mu.Unlock()
-
 	for _, disk := range r.a.memberDisks() {
 		if disk.hasState(Failed) {
 			r.a.closeFailedDisk(disk) // it may have failed after Open locked it
@@ -121,7 +105,7 @@ func (r *rebuilder) activateSpare() {
 				failed = disk
 			}
 		}
-		if failed == nil || a.countMembers(Active) < a.geo.Members()-1 || r.ctx.Err() != nil {
+		if failed == nil || a.countMembers(Active) < a.geo.Members()-1 || a.background.ctx.Err() != nil {
 			return
 		}
 
@@ -148,28 +132,13 @@ func (r *rebuilder) activateSpare() {
 
 // scheduleSpareActivation runs activateSpare after a disk failure. It uses a goroutine because
 // callers hold locks that activateSpare needs.
-func (r *rebuilder) scheduleSpareActivation() { r.runInBackground(r.activateSpare) }
-
-// runInBackground runs f on a goroutine that Close waits for. It does nothing unless the array is
-// open.
-func (r *rebuilder) runInBackground(f func()) {
-	r.a.mu.Lock()
-	defer r.a.mu.Unlock()
-	r.runInBackgroundLocked(f)
-}
-
-// runInBackgroundLocked is like runInBackground for a caller that holds Array.mu.
-func (r *rebuilder) runInBackgroundLocked(f func()) {
-	if r.sparesEnabled && r.ctx.Err() == nil {
-		r.wg.Go(f)
-	}
-}
+func (r *rebuilder) scheduleSpareActivation() { r.a.runInBackground(r.activateSpare) }
 
 // startDiskRebuild starts or resumes the rebuild of a disk in the background.
 func (r *rebuilder) startDiskRebuild(disk *memberDisk) {
 	r.a.mu.Lock()
 	defer r.a.mu.Unlock()
-	if r.ctx.Err() != nil {
+	if r.a.background.ctx.Err() != nil {
 		return
 	}
 	r.a.nameLookups = 0 // the owner needs the paths of the files that the rebuild finds corrupt
@@ -181,9 +150,9 @@ func (r *rebuilder) startDiskRebuild(disk *memberDisk) {
 	idle := make(chan struct{})
 	r.idle = idle
 
-	r.wg.Add(1)
+	r.a.background.wg.Add(1)
 	go func() {
-		defer r.wg.Done()
+		defer r.a.background.wg.Done()
 		r.a.emitEvent(Event{Kind: RebuildStarted, Dir: disk.dir})
 		err := r.rebuildAllFiles(disk)
 		for isOutOfResources(err) && r.waitForFreeSpace(err) {
@@ -203,7 +172,7 @@ func (r *rebuilder) startDiskRebuild(disk *memberDisk) {
 
 		if err == nil {
 			r.a.emitEvent(Event{Kind: RebuildFinished, Dir: disk.dir})
-		} else if r.ctx.Err() == nil {
+		} else if r.a.background.ctx.Err() == nil {
 			r.a.emitEvent(Event{Kind: RebuildStopped, Dir: disk.dir, Err: err})
 			r.activateSpare()
 		}
@@ -220,7 +189,7 @@ func (r *rebuilder) waitForFreeSpace(cause error) bool {
 	r.mu.Lock()
 	r.status.Err = cause.Error()
 	r.mu.Unlock()
-	return backoff.Sleep(r.ctx, diskFullRetryInterval) == nil
+	return backoff.Sleep(r.a.background.ctx, diskFullRetryInterval) == nil
 }
 
 // rebuildAllFiles reconstructs every file's stripe units on the new disk, in file ID order. Files
@@ -381,7 +350,7 @@ func (a *Array) rebuildStripes(
 ) error {
 	corrupt := false
 	for stripe := int64(0); ; stripe += rebuildBatchGroups * int64(a.rows) {
-		if err := rebuild.ctx.Err(); err != nil {
+		if err := a.background.ctx.Err(); err != nil {
 			return err
 		}
 		if err := a.checkCanRebuild(disk); err != nil {
@@ -440,7 +409,7 @@ func (r *rebuilder) throttle(elapsed time.Duration, bytesWritten int64) error {
 	if target <= elapsed {
 		return nil
 	}
-	return backoff.Sleep(r.ctx, target-elapsed)
+	return backoff.Sleep(r.a.background.ctx, target-elapsed)
 }
 
 // rebuildBatchGroups is how many groups of stripes a rebuild processes before it releases the

@@ -193,7 +193,7 @@ func (a *Array) swapInReplacementDisk(old, disk *memberDisk) error {
 
 	old.state.Store(uint32(Failed)) // errors of operations that still use it are no news
 	old.close()
-	a.rebuild.runInBackground(func() { a.closeFailedDisk(old) })
+	a.runInBackground(func() { a.closeFailedDisk(old) })
 
 	err := a.startLogGenerationLocked()
 	a.reserved.Store(0) // the new disk has no reserve yet

@@ -253,8 +253,8 @@ func (a *Array) recoverStripeWithOldUnit(
 func (a *Array) repairFilesAfterRebuild(disk *memberDisk) {
 	for _, id := range disk.filesToRepair {
 		if file, state := a.acquireFileReference(id); file != nil {
-			_ = a.verifyFile(a.rebuild.ctx, file, state, &Report{}, nil) // the next scrub tries again
-			_ = a.dropFileReference(file, state)                         // and so does the file's next sync
+			_ = a.verifyFile(a.background.ctx, file, state, &Report{}, nil) // the next scrub tries again
+			_ = a.dropFileReference(file, state)                            // and so does the file's next sync
 		}
 	}
 }

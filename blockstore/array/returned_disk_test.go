@@ -109,7 +109,7 @@ func TestReadUsesCurrentUnitBeforeItIsRebuilt(t *testing.T) {
 			}
 			require.NoError(t, errors.Join(f.Sync(), f.Close()))
 			corruptByte(t, disk, firstParityFile, 0)
-			a.rebuild.stop()
+			a.stopBackgroundTasks()
 			require.NoError(t, a.Replace("/m2", "/away"))
 
 			got, err := vfs.ReadFile(a, "/a", 1<<20)

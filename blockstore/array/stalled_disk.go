@@ -71,15 +71,15 @@ func (a *Array) restoreSpare(dir string) {
 // rejoinStalledDisk rebuilds a stalled disk that responds again, unless a spare has replaced it.
 func (a *Array) rejoinStalledDisk(diskIndex int) {
 	a.mu.Lock()
-	isOpen := a.rebuild.sparesEnabled && a.rebuild.ctx.Err() == nil
+	isOpen := a.isOpenLocked()
 	if isOpen {
-		a.rebuild.wg.Add(1)
+		a.background.wg.Add(1)
 	}
 	a.mu.Unlock()
 	if !isOpen {
 		return
 	}
-	defer a.rebuild.wg.Done()
+	defer a.background.wg.Done()
 
 	old := a.memberDisks()[diskIndex]
 	if old.stalls.Err() == nil || old.stalls.IsBlocked() || a.countMembers(Active) < a.geo.Members()-1 {
