@@ -242,7 +242,18 @@ func (a *Array) listMissingSpares(status *dfs.ArrayStatus) (dirs []string) {
 // paths, because every heartbeat and every new replica asks for the usage.
 func (a *Array) diskUsage() (vfs.Usage, error) {
 	a.failDisksWithChangedPaths()
+	return a.measureUsage()
+}
 
+// hasFreeSpace reports whether every disk has space for data. It asks the disks each time, because
+// another program can fill one at any moment. The caller must not hold Array.mu.
+func (a *Array) hasFreeSpace() bool {
+	usage, err := a.measureUsage()
+	return err == nil && usage.Free > 0
+}
+
+// measureUsage is like diskUsage, but does not check the paths.
+func (a *Array) measureUsage() (vfs.Usage, error) {
 	smallest := vfs.Usage{Capacity: math.MaxInt64, Free: math.MaxInt64}
 	for _, disk := range a.memberDisks() {
 		if !disk.isWritable() {

@@ -39,10 +39,10 @@ func (a *Array) fitLogBudgetToDisks(capacity int64) {
 	a.logBudget.Store(min(cmp.Or(a.cfg.LogBudget, defaultLogBudget), capacity/logBudgetShare))
 }
 
-// startDrainIfDueLocked starts a drain if half of the budget is spent. Without a complete reserve,
-// the disks have no room for the stripes. The caller must hold Array.mu.
+// startDrainIfDueLocked starts a drain if half of the budget is spent. The caller must hold
+// Array.mu.
 func (a *Array) startDrainIfDueLocked() {
-	isDue := a.tree.tailCost > a.logBudget.Load()/2 && a.isReserveComplete()
+	isDue := a.tree.tailCost > a.logBudget.Load()/2
 	if isDue && !a.isDraining {
 		a.isDraining = true
 		a.runInBackgroundLocked(func() {

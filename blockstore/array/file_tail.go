@@ -97,7 +97,7 @@ func (a *Array) spillTailLocked(file *inode, state *fileState) error {
 // queueTailCommitLocked queues a record with the tail's changes, if the file has no other changes and
 // the log has room. It reports whether it did. The caller must hold fileState.io.
 func (a *Array) queueTailCommitLocked(file *inode, state *fileState) (isQueued bool, err error) {
-	if state.stripesChanged {
+	if state.stripesChanged || !a.logsTails.Load() {
 		return false, nil
 	}
 	record := &logRecord{
@@ -109,15 +109,20 @@ func (a *Array) queueTailCommitLocked(file *inode, state *fileState) (isQueued b
 		data:   state.tail[state.unloggedFrom-state.stripedSize:],
 	}
 
+	// On a full disk, the log continues in the reserve, which deletions and the next start need.
+	// Data must go to stripes instead, where a lack of space fails only its writer.
+	disksHaveRoom := a.hasFreeSpace() && a.isReserveComplete()
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.logsTails.Load() {
-		return false, nil
+	if disksHaveRoom {
+		defer a.startDrainIfDueLocked()
 	}
-	defer a.startDrainIfDueLocked()
 
 	// A truncation needs no room, and must succeed on a full array.
-	if len(record.data) > 0 && !a.hasRoomForTailLocked(file, len(state.tail)) {
+	isTruncation := len(record.data) == 0
+	hasRoom := disksHaveRoom && a.hasRoomForTailLocked(file, len(state.tail))
+	if !isTruncation && !hasRoom {
 		return false, nil
 	}
 	if err := a.applyAndQueueLogRecordLocked(record); err != nil {
@@ -130,10 +135,10 @@ func (a *Array) queueTailCommitLocked(file *inode, state *fileState) (isQueued b
 // hasRoomForTailLocked reports whether the log may take a file's tail of the given size. The caller
 // must hold Array.mu.
 func (a *Array) hasRoomForTailLocked(file *inode, size int) bool {
-	// A full disk continues its log in the reserve, most of which must remain for deletions.
-	sparesReserve := a.isReserveComplete() && int64(len(a.pending)) < a.baseReserve()/4
+	// If a disk fills up before the flush, the batch must borrow from the reserve.
+	isBatchSmall := int64(len(a.pending)) < a.baseReserve()/4
 	growth := computeTailCost(size) - computeTailCost(len(file.loggedTail))
-	return sparesReserve && a.tree.tailCost+growth <= a.logBudget.Load()
+	return isBatchSmall && a.tree.tailCost+growth <= a.logBudget.Load()
 }
 
 // applyTailRecord replaces a file's contents from r.offset on. Like applyFileSyncRecord, it ignores

@@ -141,7 +141,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 		if a.sinceCheckpoint > a.baseReserve()/8 {
 			return a.checkpointUsingReserveLocked()
 		}
-		err = a.retryUsingReserveLocked(appendBatch)
+		err = a.appendUsingReserveLocked(appendBatch)
 	}
 	if hasBadSector.Load() { // that disk needs a new log
 		return a.checkpointUsingReserveLocked()
@@ -200,6 +200,18 @@ func (a *Array) checkpointUsingReserveLocked() error {
 		return a.retryUsingReserveLocked(a.checkpointMetadataLogLocked)
 	}
 	return err
+}
+
+// appendUsingReserveLocked repeats an append to the logs that has met a full disk. It first tries
+// with a part of the reserve, because another program may take whatever is free while the disks
+// flush. The caller must hold Array.logMu.
+func (a *Array) appendUsingReserveLocked(appendBatch func() error) error {
+	a.shrinkReservedSpaceFilesLocked()
+	if appendBatch() != nil {
+		return a.retryUsingReserveLocked(appendBatch)
+	}
+	a.resizeReservedSpaceFilesLocked()
+	return nil
 }
 
 // retryUsingReserveLocked repeats a write of logs or superblocks that has met a full disk. It
@@ -405,10 +417,14 @@ func (m *memberDisk) createReservedSpaceFile(size int64) error {
 func (a *Array) ReleaseReservedSpace() {
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
-	if a.closing {
-		return
+	if !a.closing {
+		a.shrinkReservedSpaceFilesLocked()
 	}
+}
 
+// shrinkReservedSpaceFilesLocked frees half of the base reserve on each disk. What remains suffices
+// for deletions and a checkpoint. The caller must hold Array.logMu.
+func (a *Array) shrinkReservedSpaceFilesLocked() {
 	a.reserved.Store(0)
 	size := a.baseReserve()/2 + a.checkpointReserveLocked()
 	// If no space is freed, the caller's write reports the full disk.
