@@ -23,6 +23,9 @@ const logReadBufferSize = 64 << 10
 // errInvalidBatch marks the end of a log, because each batch is synced before the next is written.
 var errInvalidBatch = errors.New("the batch is incomplete or corrupt")
 
+// errCorruptCheckpoint means that a checkpoint is invalid although it was once complete.
+var errCorruptCheckpoint = errors.New("its checkpoint is corrupt")
+
 // diskLog describes a metadata log file on one disk.
 type diskLog struct {
 	fs      vfs.FS
@@ -35,9 +38,18 @@ type diskLog struct {
 	size     int64
 	seq      uint64
 	lastKind uint32
-	// hasGap reports that more batches follow the first invalid one. The log was then cut short by
-	// corruption, and seq does not show which writes the disk has received.
-	hasGap bool
+	// seqAfterGap is the highest sequence number of an intact flush after the first invalid batch,
+	// or 0 if there is none.
+	seqAfterGap uint64
+}
+
+// hasGap reports whether the log was cut short by corruption rather than by a crash, so that seq
+// does not show which writes the disk has received.
+func (l *diskLog) hasGap() bool { return l.seqAfterGap > 0 }
+
+func (l *diskLog) newGapError() error {
+	return fmt.Errorf("array: %s is corrupt at offset %d: it is intact only up to batch %d of %d",
+		l.path, l.size, l.seq, l.seqAfterGap)
 }
 
 // logBatch describes a group of records that were written to the metadata log together, under one
@@ -79,6 +91,9 @@ func findNewestMetadataLog(
 			return log, highestGen, nil
 		}
 		err = fmt.Errorf("array: %s: %w", name, scanErr)
+		if errors.Is(scanErr, errCorruptCheckpoint) {
+			break // an older log would lack acknowledged changes
+		}
 	}
 	return nil, highestGen, err
 }
@@ -117,16 +132,98 @@ func scanMetadataLog(fsys vfs.FS, name string, arrayID uuid, gen uint64) (*diskL
 		log.size += batch.size
 		log.seq, log.lastKind = batch.seq, batch.kind
 	}
-	if !hasCheckpoint {
+
+	log.seqAfterGap, err = log.findLastFlushAfterEnd(file, fileSize)
+	switch {
+	case err != nil:
+		return nil, err
+	case !hasCheckpoint && log.hasGap():
+		return nil, errCorruptCheckpoint
+	case !hasCheckpoint:
 		return nil, errors.New("it has no complete checkpoint")
 	}
-
-	// The search skips the invalid batch's own magic number.
-	log.hasGap, err = containsBatchMagic(newLogReader(file, min(log.size+1, fileSize), fileSize))
-	if err != nil {
-		return nil, err
-	}
 	return log, nil
+}
+
+// findLastFlushAfterEnd searches the rest of the file for intact flushes, and returns the highest
+// sequence number, or 0. Such a flush proves that all batches before it were once durable.
+//
+// A torn batch holds users' bytes, which may look like a batch, checksum included. A match therefore
+// does not count if it is within the records of an invalid batch, or if its number is impossible.
+func (l *diskLog) findLastFlushAfterEnd(file io.ReaderAt, fileSize int64) (lastSeq uint64, err error) {
+	var invalidStart, invalidEnd int64 // the latest invalid batch, according to its header
+	reader := newLogReader(file, l.size, fileSize)
+
+	for offset := l.size; offset+batchHeaderSize <= fileSize; {
+		header, err := reader.Peek(batchHeaderSize)
+		if err != nil {
+			return 0, err
+		}
+		length, isHeader := l.parseBatchLength(header)
+		if !isHeader {
+			offset += skipToNextMagic(reader)
+			continue
+		}
+
+		batch, err := l.readBatch(reader, io.Discard)
+		if errors.Is(err, errInvalidBatch) {
+			if offset >= invalidEnd {
+				invalidStart, invalidEnd = offset, offset+batchHeaderSize+length
+			}
+			offset++ // the length may be what is corrupt
+			reader.Reset(io.NewSectionReader(file, offset, fileSize-offset))
+			continue
+		}
+		if err != nil {
+			return 0, err
+		}
+
+		if offset < invalidEnd && l.hasOnlyWrongLength(file, invalidStart, offset) {
+			invalidEnd = offset
+		}
+		if offset >= invalidEnd && l.canFollowGap(batch, offset) {
+			lastSeq = max(lastSeq, batch.seq)
+		}
+		offset += batch.size
+	}
+	return lastSeq, nil
+}
+
+// skipToNextMagic advances a reader with buffered bytes to the next place where a batch may start,
+// and returns the distance.
+func skipToNextMagic(reader *bufio.Reader) int64 {
+	buffered, _ := reader.Peek(reader.Buffered()) // neither call can fail for buffered bytes
+	before, _, _ := bytes.Cut(buffered[1:], []byte(batchMagic[:1]))
+	skipped, _ := reader.Discard(1 + len(before))
+	return int64(skipped)
+}
+
+// hasOnlyWrongLength reports whether the invalid batch at start would be intact if it ended at end.
+func (l *diskLog) hasOnlyWrongLength(file io.ReaderAt, start, end int64) bool {
+	header := make([]byte, batchHeaderSize)
+	length := end - start - batchHeaderSize
+	if _, err := file.ReadAt(header, start); err != nil || length < 0 {
+		return false
+	}
+	binary.BigEndian.PutUint32(header[4:], uint32(length))
+
+	records := io.NewSectionReader(file, start+batchHeaderSize, length)
+	_, err := l.readBatch(bufio.NewReader(io.MultiReader(bytes.NewReader(header), records)), io.Discard)
+	return err == nil
+}
+
+// canFollowGap reports whether a batch at the given offset is a flush that can have been written
+// after the first invalid batch. Each of the flushes in between takes at least a header.
+func (l *diskLog) canFollowGap(batch logBatch, offset int64) bool {
+	if batch.kind != batchFlush {
+		return false
+	}
+	if l.size == 0 {
+		return true // no valid batch shows where the numbers begin
+	}
+
+	maxBatchesBetween := uint64(offset-l.size) / batchHeaderSize
+	return l.seq < batch.seq && batch.seq <= l.seq+1+maxBatchesBetween
 }
 
 // newLogReader returns a reader for the bytes of a log file from start up to end.
@@ -142,9 +239,8 @@ func (l *diskLog) readBatch(reader *bufio.Reader, records io.Writer) (logBatch, 
 	if _, err := io.ReadFull(reader, header); err != nil {
 		return logBatch{}, convertEOFToInvalidBatch(err)
 	}
-	length := binary.BigEndian.Uint32(header[4:])
-	gen := binary.BigEndian.Uint64(header[16:])
-	if string(header[:4]) != batchMagic || length > maxBatchSize || gen != l.gen {
+	length, isHeader := l.parseBatchLength(header)
+	if !isHeader {
 		return logBatch{}, errInvalidBatch
 	}
 
@@ -169,8 +265,15 @@ func (l *diskLog) readBatch(reader *bufio.Reader, records io.Writer) (logBatch, 
 	return logBatch{
 		seq:  binary.BigEndian.Uint64(header[8:]),
 		kind: binary.BigEndian.Uint32(header[24:]),
-		size: batchHeaderSize + int64(length),
+		size: batchHeaderSize + length,
 	}, nil
+}
+
+// parseBatchLength returns the size of a batch's records, if the bytes can be a header of this log.
+func (l *diskLog) parseBatchLength(header []byte) (length int64, isHeader bool) {
+	length = int64(binary.BigEndian.Uint32(header[4:]))
+	gen := binary.BigEndian.Uint64(header[16:])
+	return length, string(header[:4]) == batchMagic && length <= maxBatchSize && gen == l.gen
 }
 
 func convertEOFToInvalidBatch(err error) error {
@@ -178,23 +281,6 @@ func convertEOFToInvalidBatch(err error) error {
 		return errInvalidBatch
 	}
 	return err
-}
-
-// containsBatchMagic reads to the end of its input, and reports whether a batch may start in it.
-func containsBatchMagic(reader *bufio.Reader) (found bool, err error) {
-	for {
-		chunk, err := reader.Peek(reader.Size())
-		found = found || bytes.Contains(chunk, []byte(batchMagic))
-		if errors.Is(err, io.EOF) {
-			return found, nil
-		}
-		if err != nil {
-			return false, err
-		}
-
-		// The chunks overlap, since the magic number may span two of them.
-		_, _ = reader.Discard(len(chunk) - len(batchMagic)) // cannot fail for buffered bytes
-	}
 }
 
 // replay builds the directory tree by reading the log again and applying its records. It fails

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"runtime"
@@ -33,22 +34,60 @@ func appendFlushBatch(log []byte, seq uint64, records []byte) []byte {
 	return append(log, batch...)
 }
 
-func TestOnlyABatchAfterTheInvalidOneIsAGap(t *testing.T) {
+func TestOnlyAnIntactBatchAfterTheInvalidOneIsAGap(t *testing.T) {
 	checkpoint := newDirTree().encodeCheckpoint(uuid{}, 5, 3)
 	hasGap := func(rest ...[]byte) bool {
 		log, err := parseMetadataLog(slices.Concat(checkpoint, slices.Concat(rest...)), uuid{}, 3)
 		require.NoError(t, err)
 		require.EqualValues(t, 5, log.seq)
-		return log.hasGap
+		return log.hasGap()
 	}
 
 	torn := appendFlushBatch(nil, 6, []byte("records"))[:batchHeaderSize+1]
 	require.False(t, hasGap())
 	require.False(t, hasGap(torn))
 	require.False(t, hasGap(torn, make([]byte, 2*logReadBufferSize)))
-	require.True(t, hasGap(torn, []byte(batchMagic)))
-	for distance := logReadBufferSize - 8; distance < logReadBufferSize+8; distance++ {
+	require.False(t, hasGap(torn, []byte(batchMagic)))
+	for distance := logReadBufferSize - 40; distance < logReadBufferSize+8; distance++ {
 		require.True(t, hasGap(make([]byte, distance), appendFlushBatch(nil, 7, nil)), distance)
+	}
+
+	// Any bit may be the corrupt one, even one that makes the batch seem to contain the next.
+	for bit := range 8 * len(appendFlushBatch(nil, 6, []byte("records"))) {
+		corrupt := appendFlushBatch(nil, 6, []byte("records"))
+		corrupt[bit/8] ^= 1 << (bit % 8)
+		require.True(t, hasGap(corrupt, appendFlushBatch(nil, 7, nil), make([]byte, 1000)), bit)
+	}
+}
+
+// A power failure keeps any subset of a batch's sectors, and a user may have stored a copy of the log
+// in them, or an imitation.
+func TestTornBatchThatContainsBatchesIsNoGap(t *testing.T) {
+	const sectors = 3
+	checkpoint := newDirTree().encodeCheckpoint(uuid{}, 5, 3)
+
+	for _, innerSeq := range []uint64{4, 5, 6, 7, 1000} {
+		records := bytes.Repeat([]byte("R"), sectors*sectorSize-batchHeaderSize)
+		copy(records[sectorSize:], appendFlushBatch(nil, innerSeq, nil))
+
+		for keptSectors := range 1<<sectors - 1 {
+			torn := appendFlushBatch(nil, 6, records)
+			for sector := range sectors {
+				if keptSectors&(1<<sector) == 0 {
+					clear(torn[sector*sectorSize:][:sectorSize])
+				}
+			}
+
+			// These bytes are exactly those of a log in which a sector was zeroed.
+			lostHeader := keptSectors&1 == 0
+			if lostHeader && (innerSeq == 6 || innerSeq == 7) {
+				continue
+			}
+
+			log, err := parseMetadataLog(slices.Concat(checkpoint, torn), uuid{}, 3)
+			require.NoError(t, err)
+			require.False(t, log.hasGap(), "batch %d inside, sectors %03b", innerSeq, keptSectors)
+		}
 	}
 }
 

@@ -518,14 +518,16 @@ func (a *Array) removeUnusedMetadataLogs(disk *memberDisk) error {
 }
 
 // replayMostCompleteMetadataLog builds the directory tree from the disk whose log has the highest
-// sequence number. A disk without any log is marked as failed. One with a corrupt log stays, since
-// startup writes a new log anyway.
+// sequence number. A disk without any log is marked as failed. One with a corrupt log is reported
+// but stays, since startup writes a new log anyway. If no log reaches the last acknowledged change,
+// it fails: the earlier state would make orphans of all later files.
 //
 // Every active disk has every acknowledged change, because a flush waits for all disks. The chosen
 // log can differ from the others only by unacknowledged changes.
 func (a *Array) replayMostCompleteMetadataLog() error {
 	var longest []*diskLog // the logs with the highest sequence number
 	var corruption error
+	var lastWrittenSeq uint64 // the highest sequence number beyond a gap
 	var ends [MaxMembers]logEnd
 	for _, disk := range a.memberDisks() {
 		if !disk.isWritable() {
@@ -537,7 +539,11 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 		// not.
 		a.gen = max(a.gen, highestGen)
 		ends[disk.diskIndex].highestGen = highestGen
-		if err == nil && !log.hasGap {
+		if err == nil && log.hasGap() {
+			a.emitEvent(Event{Kind: MetadataCorrupt, Dir: disk.dir, Err: log.newGapError()})
+			corruption = errors.Join(corruption, log.newGapError())
+			lastWrittenSeq = max(lastWrittenSeq, log.seqAfterGap)
+		} else if err == nil {
 			ends[disk.diskIndex].seq = log.seq
 		}
 
@@ -563,6 +569,13 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 	}
 
 	best := longest[0]
+	if best.seq+maxLagAfterCrash < lastWrittenSeq {
+		return fmt.Errorf("array: no disk has an intact log, so the array was left unchanged; "+
+			"if a disk is missing, reconnect it and restart; otherwise keep these disks until "+
+			"fsck reports HEALTHY, and then empty their directories to create a new array: %w",
+			corruption)
+	}
+
 	a.failOutdatedDisks(best, ends[:])
 	tree, err := replayAnyLog(longest)
 	if err != nil {
