@@ -112,14 +112,44 @@ func (r *logRecord) fields() []any {
 	return nil
 }
 
+// appendTo appends the record as a msgpack array of its fields. It does without the library's
+// reflection, because writers wait while a checkpoint encodes two records for each file.
 func (r *logRecord) appendTo(b []byte) []byte {
-	stored := *r
-	stored.moves = append([]int64{}, r.moves...)
-	stored.addToSlots(-homeSlot)
-	if stored.data == nil {
-		stored.data = []byte{} // nil has an encoding of its own
+	begin := func(fields int) []byte {
+		return appendUint(appendArrayHeader(b, 1+fields), uint64(r.kind))
 	}
-	return appendArray(b, stored.fields()...)
+
+	switch r.kind {
+	case recMkdir, recRemove:
+		b = appendString(begin(2), r.path)
+		b = appendUint(b, uint64(r.time))
+	case recCreate:
+		b = appendString(begin(3), r.path)
+		b = appendUint(b, r.id)
+		b = appendUint(b, uint64(r.time))
+	case recRename, recLink:
+		b = appendString(begin(3), r.path)
+		b = appendString(b, r.to)
+		b = appendUint(b, uint64(r.time))
+	case recFileSync:
+		b = appendUint(begin(4), r.id)
+		b = appendUint(b, uint64(r.size))
+		b = appendUint(b, uint64(r.time))
+		b = appendArrayHeader(b, len(r.moves))
+		for i := 0; i < len(r.moves); i += 2 {
+			b = appendUint(b, uint64(r.moves[i]))
+			b = appendUint(b, uint64(r.moves[i+1]-homeSlot)) // see addToSlots
+		}
+	case recNextID:
+		b = appendUint(begin(1), r.id)
+	case recTail:
+		b = appendUint(begin(5), r.id)
+		b = appendUint(b, uint64(r.size))
+		b = appendUint(b, uint64(r.time))
+		b = appendUint(b, uint64(r.offset))
+		b = appendBytes(b, r.data)
+	}
+	return b
 }
 
 // addToSlots converts the slots in moves to or from the log's numbering, in which homeSlot is 0.

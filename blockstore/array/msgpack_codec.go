@@ -1,7 +1,9 @@
 package array
 
 import (
+	"encoding/binary"
 	"errors"
+	"math"
 	"sync"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
@@ -15,27 +17,64 @@ var msgpackHandle = &codec.MsgpackHandle{WriteExt: true, PositiveIntUnsigned: tr
 
 // appendArray appends the fields as a msgpack array.
 func appendArray(b []byte, fields ...any) []byte {
-	e := arrayEncoders.Get().(*arrayEncoder)
-	defer arrayEncoders.Put(e)
-
-	e.encoder.ResetBytes(&e.encoded)
-	e.encoder.MustEncode(fields) // all types are encodable
-	return append(b, e.encoded...)
+	var encoded []byte
+	codec.NewEncoderBytes(&encoded, msgpackHandle).MustEncode(fields) // all types are encodable
+	return append(b, encoded...)
 }
 
-// arrayEncoder is a msgpack encoder and its output buffer.
-type arrayEncoder struct {
-	encoder *codec.Encoder
-	encoded []byte
+// The following functions produce the same bytes as the library, which always chooses the shortest
+// of msgpack's formats.
+
+func appendUint(b []byte, n uint64) []byte {
+	switch {
+	case n <= math.MaxInt8:
+		return append(b, byte(n))
+	case n <= math.MaxUint8:
+		return append(b, 0xcc, byte(n))
+	case n <= math.MaxUint16:
+		return binary.BigEndian.AppendUint16(append(b, 0xcd), uint16(n))
+	case n <= math.MaxUint32:
+		return binary.BigEndian.AppendUint32(append(b, 0xce), uint32(n))
+	}
+	return binary.BigEndian.AppendUint64(append(b, 0xcf), n)
 }
 
-// arrayEncoders holds idle encoders. Creating one costs more than encoding a record, and all writers
-// wait while a checkpoint encodes two records for each file.
-var arrayEncoders = sync.Pool{New: func() any {
-	e := new(arrayEncoder)
-	e.encoder = codec.NewEncoderBytes(&e.encoded, msgpackHandle)
-	return e
-}}
+func appendString(b []byte, s string) []byte {
+	switch length := len(s); {
+	case length < 32:
+		b = append(b, 0xa0|byte(length))
+	case length <= math.MaxUint8:
+		b = append(b, 0xd9, byte(length))
+	default:
+		b = appendLongLength(b, 0xda, length)
+	}
+	return append(b, s...)
+}
+
+func appendBytes(b, data []byte) []byte {
+	if len(data) <= math.MaxUint8 {
+		b = append(b, 0xc4, byte(len(data)))
+	} else {
+		b = appendLongLength(b, 0xc5, len(data))
+	}
+	return append(b, data...)
+}
+
+func appendArrayHeader(b []byte, elements int) []byte {
+	if elements < 16 {
+		return append(b, 0x90|byte(elements))
+	}
+	return appendLongLength(b, 0xdc, elements)
+}
+
+// appendLongLength appends a format and a length of 16 bits, or else of 32. In msgpack, the format for
+// 32 bits always follows the one for 16.
+func appendLongLength(b []byte, format16 byte, length int) []byte {
+	if length <= math.MaxUint16 {
+		return binary.BigEndian.AppendUint16(append(b, format16), uint16(length))
+	}
+	return binary.BigEndian.AppendUint32(append(b, format16+1), uint32(length))
+}
 
 // decoders holds idle decoders. Creating one costs more than decoding a field, and startup decodes
 // every record of the log.
