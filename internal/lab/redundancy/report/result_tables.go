@@ -223,7 +223,7 @@ func (r *Report) resourceCostTable() Table {
 		Note: "Per user byte. Network is what entered a DataNode or a client, disk is what was read and " +
 			"written; writing counts everything until the data has its final form. CPU is the CPU time " +
 			"of the whole process: servers, clients that generate and compare the bytes, emulated disks " +
-			"and links.",
+			"and links. " + hsyncWarning,
 	}
 
 	for i := range r.Run.Schemes {

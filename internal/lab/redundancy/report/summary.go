@@ -99,6 +99,10 @@ func (r *Report) protectionTable() Table {
 	})
 }
 
+// hsyncWarning accompanies every table with a figure for hsync. The emulated disks charge a plain
+// volume for writes to the block file and the meta file, which an operating system would defer.
+const hsyncWarning = "Arrays do not really hsync faster: the emulated disks lack a page cache."
+
 // performanceTable returns the second table of the summary: the cost of writes, reads and rebuilds.
 func (r *Report) performanceTable() Table {
 	table := Table{
@@ -110,7 +114,7 @@ func (r *Report) performanceTable() Table {
 		},
 		Note: "Emulated hardware: speeds are relative. Disk I/O and rebuild traffic are per byte, " +
 			"with encoding but no churn. Degraded: a node is down, or a disk if that is fatal. The arrays " +
-			"are copy-on-write: no write hole, but no controller cache.",
+			"are copy-on-write: no write hole, but no controller cache. " + hsyncWarning,
 	}
 
 	return r.newSummaryTable(table, func(s *result.SchemeResult) []string {

@@ -3,6 +3,7 @@ package report
 import (
 	"bytes"
 	"errors"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -47,6 +48,24 @@ func TestPartialRunGivesNoAdvice(t *testing.T) {
 		require.NoError(t, errors.Join(r.WriteSummary(&b), r.WriteText(&b), r.WriteHTML(&b)))
 		assert.Contains(t, b.String(), partialVerdict, name)
 		assert.NotRegexp(t, `(- |<li>)Use |is as cheap|[wW]inner`, b.String(), name)
+	}
+}
+
+func TestHsyncFiguresComeWithTheirWarning(t *testing.T) {
+	r := New(sampleRun())
+	for _, table := range []Table{r.performanceTable(), r.resourceCostTable()} {
+		assert.Contains(t, table.Note, "page cache", table.Name)
+	}
+
+	for name, write := range map[string]func(io.Writer) error{
+		"summary": r.WriteSummary,
+		"text":    r.WriteText,
+		"HTML":    r.WriteHTML,
+		"CSV":     r.WriteCSV,
+	} {
+		var output strings.Builder
+		require.NoError(t, write(&output))
+		assert.Regexp(t, `page\s+cache`, output.String(), name)
 	}
 }
 

@@ -206,7 +206,8 @@ func (s Setup) CountMixedFiles() int { return int(min(300, 1+s.DataBytes/(90<<10
 // SyncedWriteBytes is the size of each small synced write.
 const SyncedWriteBytes = 4 << 10
 
-// SyncedWrites is the cost of appending SyncedWriteBytes to an open file and calling hsync.
+// SyncedWrites is the cost of appending SyncedWriteBytes to an open file and calling hsync. The
+// emulated disks have no page cache, so it overstates the cost on plain volumes.
 type SyncedWrites struct {
 	Seconds     float64  `json:"seconds"`     // median latency
 	DiskPerByte float64  `json:"diskPerByte"` // bytes read from and written to disks, per user byte
