@@ -45,7 +45,8 @@ func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
 		return err
 	}
 
-	partialChunk, partialCRC, hasPartialSum, err := r.vol.readPartialChunkChecksumFile(files.partialSum)
+	partialChunk, partialCRC, hasPartialSum, err :=
+		r.vol.readPartialChunkChecksumFile(files.partialSum)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ func (a *Array) enableBackgroundTasks() {
 	a.background.isEnabled = true
 }
 
-// stopBackgroundTasks cancels the running tasks and waits for them. No other task starts afterwards.
+// stopBackgroundTasks cancels the running tasks and waits for them. No task starts afterwards.
 func (a *Array) stopBackgroundTasks() {
 	a.mu.Lock()
 	a.background.cancel()
@@ -30,7 +30,9 @@ func (a *Array) stopBackgroundTasks() {
 
 // isOpenLocked reports whether Open has assembled the array, and Close has not been called. The
 // caller must hold Array.mu.
-func (a *Array) isOpenLocked() bool { return a.background.isEnabled && a.background.ctx.Err() == nil }
+func (a *Array) isOpenLocked() bool {
+	return a.background.isEnabled && a.background.ctx.Err() == nil
+}
 
 // runInBackground runs f on a goroutine that Close waits for. It does nothing unless the array is
 // open.

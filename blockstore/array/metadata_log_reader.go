@@ -148,9 +148,10 @@ func scanMetadataLog(fsys vfs.FS, name string, arrayID uuid, gen uint64) (*diskL
 // findLastFlushAfterEnd searches the rest of the file for intact flushes, and returns the highest
 // sequence number, or 0. Such a flush proves that all batches before it were once durable.
 //
-// A torn batch holds users' bytes, which may look like a batch, checksum included. A match therefore
-// does not count if it is within the records of an invalid batch, or if its number is impossible.
-func (l *diskLog) findLastFlushAfterEnd(file io.ReaderAt, fileSize int64) (lastSeq uint64, err error) {
+// A torn batch holds users' bytes, which may look like a batch, checksum included. A match does
+// not count if it is within the records of an invalid batch, or if its number is impossible.
+func (l *diskLog) findLastFlushAfterEnd(file io.ReaderAt, fileSize int64) (uint64, error) {
+	var lastSeq uint64
 	var invalidStart, invalidEnd int64 // the latest invalid batch, according to its header
 	reader := newLogReader(file, l.size, fileSize)
 
@@ -208,7 +209,8 @@ func (l *diskLog) hasOnlyWrongLength(file io.ReaderAt, start, end int64) bool {
 	binary.BigEndian.PutUint32(header[4:], uint32(length))
 
 	records := io.NewSectionReader(file, start+batchHeaderSize, length)
-	_, err := l.readBatch(bufio.NewReader(io.MultiReader(bytes.NewReader(header), records)), io.Discard)
+	corrected := io.MultiReader(bytes.NewReader(header), records)
+	_, err := l.readBatch(bufio.NewReader(corrected), io.Discard)
 	return err == nil
 }
 

@@ -67,8 +67,8 @@ func appendArrayHeader(b []byte, elements int) []byte {
 	return appendLongLength(b, 0xdc, elements)
 }
 
-// appendLongLength appends a format and a length of 16 bits, or else of 32. In msgpack, the format for
-// 32 bits always follows the one for 16.
+// appendLongLength appends a format and a length of 16 bits, or else of 32. In msgpack, the format
+// for 32 bits always follows the one for 16.
 func appendLongLength(b []byte, format16 byte, length int) []byte {
 	if length <= math.MaxUint16 {
 		return binary.BigEndian.AppendUint16(append(b, format16), uint16(length))

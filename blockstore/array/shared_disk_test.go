@@ -13,7 +13,7 @@ import (
 	"redoubt/vfs"
 )
 
-// syncSmallAppends appends to the files in turn and syncs each write, as clients that call hsync do.
+// syncSmallAppends appends to the files in turn and syncs each write, as hsync does.
 // Before each operation it calls between. It returns the number of durable bytes in each file.
 func syncSmallAppends(t *testing.T, files []vfs.File, data []byte, between func()) []int {
 	const appendSize = 400
@@ -83,8 +83,8 @@ func (f *sharedDiskFixture) requireStartAndDeletion(t *testing.T, data []byte, d
 	require.Less(t, countUsedBytes(t, f.disks[0]), before-50_000)
 }
 
-// Another program fills one disk, at each point in turn of a workload of small synced writes. It goes
-// on to take space that the array frees, and keeps its files when it ends.
+// Another program fills one disk, at each point in turn of a workload of small synced writes. It
+// goes on to take space that the array frees, and keeps its files when it ends.
 func TestReserveSurvivesAnotherProgramFillingADisk(t *testing.T) {
 	data := randomBytes(1, 8000)
 	for name, c := range map[string]struct {
