@@ -1,7 +1,9 @@
 package array
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"testing"
 	"time"
 
@@ -212,4 +214,51 @@ func BenchmarkEmulatedRebuild(b *testing.B) {
 			b.ReportMetric(100*float64(b.N)*2*benchFile/float64(n-1)/b.Elapsed().Seconds()/diskRate, "%ofdisk")
 		})
 	}
+}
+
+// BenchmarkCheckpoint measures the CPU's part of a checkpoint of 100,000 replicas. Readers wait for
+// the copy, and writers for both steps.
+func BenchmarkCheckpoint(b *testing.B) {
+	tree := newTreeOfReplicas(b, 100_000)
+	b.Run("copy", func(b *testing.B) {
+		for b.Loop() {
+			tree.newCheckpointView()
+		}
+	})
+	b.Run("encode", func(b *testing.B) {
+		view := tree.newCheckpointView()
+		for b.Loop() {
+			view.encode(uuid{}, 5, 3)
+		}
+	})
+}
+
+// newTreeOfReplicas returns a tree like that of a DataNode with small replicas.
+func newTreeOfReplicas(tb testing.TB, replicas uint64) *dirTree {
+	const finalized = "/current/BP-1234567890-10.0.0.1-1800000000000/current/finalized"
+	tree := newDirTree()
+	apply := func(record logRecord) {
+		record.time = nowNanos()
+		if _, err := tree.applyRecord(&record); !errors.Is(err, fs.ErrExist) {
+			require.NoError(tb, err)
+		}
+	}
+
+	for i := range replicas {
+		dir := fmt.Sprintf("%s/subdir%d/subdir%d", finalized, i>>16&31, i>>8&31)
+		if i%256 == 0 {
+			parent := ""
+			for _, name := range splitPath(dir) {
+				parent += "/" + name
+				apply(logRecord{kind: recMkdir, path: parent})
+			}
+		}
+
+		block, blockID, metaID := fmt.Sprintf("%s/blk_%d", dir, 1<<30+i), 2*i+1, 2*i+2
+		apply(logRecord{kind: recCreate, path: block, id: blockID})
+		apply(logRecord{kind: recFileSync, id: blockID, size: 4096})
+		apply(logRecord{kind: recCreate, path: block + "_1001.meta", id: metaID})
+		apply(logRecord{kind: recTail, id: metaID, data: make([]byte, 39)})
+	}
+	return tree
 }

@@ -417,53 +417,6 @@ func applyStripeRelocations(slotMap map[int64]int64, moves []int64) map[int64]in
 	return updated
 }
 
-// emitCheckpointRecords emits the log records that re-create the whole directory tree. Directories
-// precede their contents and a file's creation precedes its links, so the records can be applied in
-// order.
-func (t *dirTree) emitCheckpointRecords(emit func(*logRecord)) {
-	// The first path of each file creates it, and later paths become hard links.
-	firstPaths := map[uint64]string{}
-	t.walk(t.root, "", func(name string, entry *dirent) {
-		switch file := entry.file; {
-		case file == nil:
-			emit(&logRecord{kind: recMkdir, path: name, time: entry.mod})
-		case firstPaths[file.id] != "":
-			emit(&logRecord{kind: recLink, path: firstPaths[file.id], to: name, time: file.mod.Load()})
-		default:
-			if file.links > 1 {
-				firstPaths[file.id] = name
-			}
-			emit(&logRecord{kind: recCreate, path: name, id: file.id, time: file.mod.Load()})
-
-			if file.loggedSize > 0 || len(file.slotMap) > 0 {
-				record := &logRecord{
-					kind: recFileSync,
-					id:   file.id,
-					size: file.loggedSize,
-					time: file.mod.Load(),
-				}
-				for _, stripe := range slices.Sorted(maps.Keys(file.slotMap)) {
-					record.moves = append(record.moves, stripe, file.slotMap[stripe])
-				}
-				emit(record)
-			}
-
-			if file.loggedTail != "" {
-				emit(&logRecord{
-					kind:   recTail,
-					id:     file.id,
-					size:   file.loggedSize,
-					time:   file.mod.Load(),
-					offset: file.loggedSize,
-					data:   []byte(file.loggedTail),
-				})
-			}
-		}
-	})
-
-	emit(&logRecord{kind: recNextID, id: t.nextID})
-}
-
 func (t *dirTree) walk(dir *dirent, prefix string, visit func(name string, e *dirent)) {
 	for name, e := range dir.children {
 		full := prefix + "/" + name

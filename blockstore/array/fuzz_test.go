@@ -74,7 +74,7 @@ func encodeSampleTailRecords() (b []byte) {
 
 func FuzzLog(f *testing.F) {
 	var id uuid
-	f.Add(sampleTree(f).encodeCheckpoint(id, 5, 3)[batchHeaderSize:])
+	f.Add(sampleTree(f).newCheckpointView().encode(id, 5, 3)[batchHeaderSize:])
 	f.Add([]byte{0x93, 1, 0xa2, '/', 'd', 5})
 	f.Add(encodeSampleTailRecords())
 	f.Fuzz(func(t *testing.T, records []byte) {
@@ -87,7 +87,7 @@ func FuzzLog(f *testing.F) {
 			return
 		}
 		// Writing a checkpoint of the replayed tree and parsing it again yields the same tree.
-		first := tr.encodeCheckpoint(id, 5, 3)
+		first := tr.newCheckpointView().encode(id, 5, 3)
 		h, err = parseMetadataLog(first, id, 3)
 		require.NoError(t, err)
 		again, err := h.replay()
@@ -115,7 +115,7 @@ func dumpTree(t *dirTree) map[string]string {
 // original records or an error.
 func TestCorruptLogParsesAsValidPrefix(t *testing.T) {
 	var id uuid
-	b := sampleTree(t).encodeCheckpoint(id, 5, 3)
+	b := sampleTree(t).newCheckpointView().encode(id, 5, 3)
 	head := len(b)
 	for i := range 3 {
 		x := (&logRecord{kind: recMkdir, path: fmt.Sprint("/more", i), time: 1}).appendTo(make([]byte, batchHeaderSize))
@@ -193,7 +193,7 @@ func TestMalformedSuperblockIsRejectedDespiteItsChecksum(t *testing.T) {
 
 func TestMalformedOrImpossibleRecordStopsTheReplay(t *testing.T) {
 	replay := func(record []byte) error {
-		log, err := parseMetadataLog(appendFlushBatch(sampleTree(t).encodeCheckpoint(uuid{}, 5, 3), 6, record), uuid{}, 3)
+		log, err := parseMetadataLog(appendFlushBatch(sampleTree(t).newCheckpointView().encode(uuid{}, 5, 3), 6, record), uuid{}, 3)
 		require.NoError(t, err)
 		_, err = log.replay()
 		return err
@@ -215,13 +215,35 @@ func TestMalformedOrImpossibleRecordStopsTheReplay(t *testing.T) {
 	}
 }
 
+// A view is encoded without the lock, while the tree goes on changing.
+func TestCheckpointViewIgnoresLaterChanges(t *testing.T) {
+	tree := sampleTree(t)
+	view := tree.newCheckpointView()
+	for _, record := range []logRecord{
+		{kind: recTail, id: 1, size: 4996, time: 11, offset: 4998, data: []byte("rewritten")},
+		{kind: recFileSync, id: 1, size: 6000, time: 12, moves: []int64{3, homeSlot, 4, 2}},
+		{kind: recRename, path: "/d", to: "/e", time: 13},
+		{kind: recRemove, path: "/e/c", time: 14},
+		{kind: recCreate, path: "/new", id: 20, time: 15},
+	} {
+		_, err := tree.applyRecord(&record)
+		require.NoError(t, err)
+	}
+
+	log, err := parseMetadataLog(view.encode(uuid{}, 5, 3), uuid{}, 3)
+	require.NoError(t, err)
+	replayed, err := log.replay()
+	require.NoError(t, err)
+	require.Equal(t, dumpTree(sampleTree(t)), dumpTree(replayed))
+}
+
 func TestCheckpointOfSeveralBatchesCountsOnlyIfComplete(t *testing.T) {
 	tree := sampleTree(t)
 	for i := range 3 {
 		_, err := tree.applyRecord(&logRecord{kind: recMkdir, path: fmt.Sprint("/", i, strings.Repeat("x", checkpointBatchSize/2))})
 		require.NoError(t, err)
 	}
-	b := tree.encodeCheckpoint(uuid{}, 5, 3)
+	b := tree.newCheckpointView().encode(uuid{}, 5, 3)
 	log, err := parseMetadataLog(b, uuid{}, 3)
 	require.NoError(t, err)
 	require.Equal(t, 2, strings.Count(string(b), batchMagic))

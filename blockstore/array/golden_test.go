@@ -34,7 +34,7 @@ func TestGoldenFormats(t *testing.T) {
 		_, err := tr.applyRecord(&r)
 		require.NoError(t, err)
 	}
-	b := tr.encodeCheckpoint(id, 5, 3)
+	b := tr.newCheckpointView().encode(id, 5, 3)
 	x := make([]byte, batchHeaderSize)
 	for _, r := range []logRecord{
 		{kind: recLink, path: "/d/a", to: "/b", time: 3}, {kind: recRename, path: "/b", to: "/c", time: 1 << 60}, {kind: recRemove, path: "/c", time: 9},

@@ -238,9 +238,10 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	a.mu.Lock()
 	upTo := a.recorded
 	a.checkpointFiles, a.checkpointTails = int64(len(a.tree.files)), a.tree.tailBytes
-	checkpoint := a.tree.encodeCheckpoint(a.id, a.seq, a.gen)
+	view := a.tree.newCheckpointView()
 	a.pending = a.pending[:0]
 	a.mu.Unlock()
+	checkpoint := view.encode(a.id, a.seq, a.gen)
 
 	// As in flushMetadataLogUpTo, a commit may lack a disk that has only just failed.
 	if err := a.persistDiskFailuresLocked(); err != nil {

@@ -819,7 +819,7 @@ func TestMetadataLogEndsAtABatchOutOfSequence(t *testing.T) {
 	for next, want := range map[[2]uint64]int{{5, batchFlush}: 1, {6, batchFlush}: 2, {7, batchFlush}: 1, {6, batchCheckpointEnd}: 1} {
 		batch := make([]byte, batchHeaderSize)
 		writeLogBatchHeader(batch, uuid{}, next[0], 1, uint32(next[1]))
-		checkpoint := newDirTree().encodeCheckpoint(uuid{}, 5, 1)
+		checkpoint := newDirTree().newCheckpointView().encode(uuid{}, 5, 1)
 		log, err := parseMetadataLog(append(checkpoint, batch...), uuid{}, 1)
 		require.NoError(t, err)
 		require.EqualValues(t, len(checkpoint)+(want-1)*len(batch), log.size)

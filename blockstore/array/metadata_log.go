@@ -75,23 +75,6 @@ func parseLogFileGeneration(name string) (uint64, bool) {
 	return gen, err == nil
 }
 
-// encodeCheckpoint encodes the whole directory tree as log records. Every metadata log file starts
-// with such a checkpoint.
-func (t *dirTree) encodeCheckpoint(arrayID uuid, seq, gen uint64) []byte {
-	out := make([]byte, batchHeaderSize, 64<<10)
-	batchStart := 0
-	t.emitCheckpointRecords(func(record *logRecord) {
-		out = record.appendTo(out)
-		if len(out)-batchStart > checkpointBatchSize {
-			writeLogBatchHeader(out[batchStart:], arrayID, seq, gen, batchCheckpointPart)
-			batchStart = len(out)
-			out = append(out, make([]byte, batchHeaderSize)...)
-		}
-	})
-	writeLogBatchHeader(out[batchStart:], arrayID, seq, gen, batchCheckpointEnd)
-	return out
-}
-
 // createMetadataLogFile durably creates the disk's metadata log file number gen, which starts with
 // the given checkpoint.
 func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error {

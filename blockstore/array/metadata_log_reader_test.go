@@ -35,7 +35,7 @@ func appendFlushBatch(log []byte, seq uint64, records []byte) []byte {
 }
 
 func TestOnlyAnIntactBatchAfterTheInvalidOneIsAGap(t *testing.T) {
-	checkpoint := newDirTree().encodeCheckpoint(uuid{}, 5, 3)
+	checkpoint := newDirTree().newCheckpointView().encode(uuid{}, 5, 3)
 	hasGap := func(rest ...[]byte) bool {
 		log, err := parseMetadataLog(slices.Concat(checkpoint, slices.Concat(rest...)), uuid{}, 3)
 		require.NoError(t, err)
@@ -60,11 +60,11 @@ func TestOnlyAnIntactBatchAfterTheInvalidOneIsAGap(t *testing.T) {
 	}
 }
 
-// A power failure keeps any subset of a batch's sectors, and a user may have stored a copy of the log
-// in them, or an imitation.
+// A power failure keeps any subset of a batch's sectors, and a user may have stored a copy of the
+// log in them, or an imitation.
 func TestTornBatchThatContainsBatchesIsNoGap(t *testing.T) {
 	const sectors = 3
-	checkpoint := newDirTree().encodeCheckpoint(uuid{}, 5, 3)
+	checkpoint := newDirTree().newCheckpointView().encode(uuid{}, 5, 3)
 
 	for _, innerSeq := range []uint64{4, 5, 6, 7, 1000} {
 		records := bytes.Repeat([]byte("R"), sectors*sectorSize-batchHeaderSize)
@@ -93,7 +93,7 @@ func TestTornBatchThatContainsBatchesIsNoGap(t *testing.T) {
 
 func TestScanOfALongLogNeedsLittleMemoryDespiteACorruptLength(t *testing.T) {
 	const logSize = 16 << 20
-	contents := newDirTree().encodeCheckpoint(uuid{}, 5, 3)
+	contents := newDirTree().newCheckpointView().encode(uuid{}, 5, 3)
 	lengthOffset := len(contents) + 4
 	contents = appendFlushBatch(contents, 6, make([]byte, logSize))
 	binary.BigEndian.PutUint32(contents[lengthOffset:], logSize-1)
@@ -113,7 +113,7 @@ func TestScanOfALongLogNeedsLittleMemoryDespiteACorruptLength(t *testing.T) {
 }
 
 func TestReplayRejectsALogThatChangedAfterItsScan(t *testing.T) {
-	checkpoint := slices.Clip(sampleTree(t).encodeCheckpoint(uuid{}, 5, 3))
+	checkpoint := slices.Clip(sampleTree(t).newCheckpointView().encode(uuid{}, 5, 3))
 	original := appendFlushBatch(checkpoint, 6, nil)
 	intact, err := parseMetadataLog(original, uuid{}, 3)
 	require.NoError(t, err)

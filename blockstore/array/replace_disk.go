@@ -174,9 +174,9 @@ func (a *Array) swapInReplacementDisk(old, disk *memberDisk) error {
 	a.gen++
 	a.needCheckpoint = true
 	a.mu.Lock()
-	checkpoint := a.tree.encodeCheckpoint(a.id, a.seq, a.gen)
+	view := a.tree.newCheckpointView()
 	a.mu.Unlock()
-	if err := disk.createMetadataLogFile(a.gen, checkpoint); err != nil {
+	if err := disk.createMetadataLogFile(a.gen, view.encode(a.id, a.seq, a.gen)); err != nil {
 		return err
 	}
 
