@@ -294,7 +294,11 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 
 	s.outageLogged = false
 	s.lastAckedHeartbeat = s.heartbeatsSent
-	return s.handleHeartbeatReply(reply, interval)
+	delay := s.handleHeartbeatReply(reply, interval)
+
+	// A scanner saves its cursor at once, and the response says which formats the volumes may use.
+	s.dn.startVolumeScanners(volumes)
+	return delay
 }
 
 // newHeartbeatRequest returns a heartbeat with the DataNode's present state, except SettledEpoch

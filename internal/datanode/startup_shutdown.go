@@ -216,7 +216,6 @@ func (dn *DataNode) startBackgroundTasks() {
 
 	// Recheck replicas marked corrupt: the error may have been transient or since been repaired.
 	dn.tasks.spawn(func() { dn.verifyReplicas(dn.state.store.CorruptReplicas()) })
-	dn.startVolumeScanners(dn.Volumes())
 }
 
 // prepareVolumeDirs creates the directories of all volumes, and warns of problems such as a parent

@@ -104,7 +104,6 @@ func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []s
 	for _, dir := range newlyFailed {
 		dn.tasks.trySpawn(func() { dn.state.store.CheckVolume(dir) })
 	}
-	dn.startVolumeScanners(volumes)
 	if recovered {
 		for _, s := range dn.sessions {
 			s.requestFullReport()
