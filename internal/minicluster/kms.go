@@ -78,6 +78,10 @@ func (c *Cluster) startKeyServer(ctx context.Context) error {
 			Password: "minicluster",
 			Rounds:   1,
 		}
+		// An empty key store is no reason for a warning in a new cluster.
+		if stored := c.cfg.stored; stored != nil && stored.NameNodes > 0 {
+			store.Log = cfg.Log
+		}
 		c.keys.Server, err = keyserver.Start(port, store, cfg)
 	}
 

@@ -23,9 +23,10 @@ import (
 const kmsUsage = `Usage: fs kms --dir DIR --password-file FILE [flags]
 
 Runs a KMS for encryption zones, with the same REST API as Hadoop's KMS.
-The keys are in DIR/keys.sealed, encrypted with the password. Keep copies of
-both: without them no file of a zone can be read. kms-site.xml and kms-acls.xml
-are read from the configuration directory.
+The keys are in DIR/keys.sealed, encrypted with the password. Back up both:
+without them no file of a zone can be read. If the file is damaged, the server
+restores it from DIR/keys.sealed.copy. kms-site.xml and kms-acls.xml are read
+from the configuration directory.
 
 `
 
@@ -160,7 +161,12 @@ func (c *kmsCommand) run(ctx context.Context) error {
 	}
 	defer ports.Close()
 
-	store := keystore.Options{FS: vfs.OS(), Dir: cli.FromOSPath(c.LocalPath(c.dir)), Password: password}
+	store := keystore.Options{
+		FS:       vfs.OS(),
+		Dir:      cli.FromOSPath(c.LocalPath(c.dir)),
+		Password: password,
+		Log:      c.log,
+	}
 	server, err := keyserver.Start(listener, store, cfg)
 	if err != nil {
 		return err

@@ -1,10 +1,18 @@
-// Package keystore stores a key server's keys in one encrypted file. A change is durable before it
-// becomes visible, because losing a key loses every file encrypted with it. The format is:
+// Package keystore stores a key server's keys in an encrypted file, and in a copy of that file. A
+// change is durable in both before it becomes visible, because losing a key loses every file
+// encrypted with it. The format is:
 //
-//	"RDKS", 1 | rounds (4) | salt (16) | nonce (12) | the keys as JSON, encrypted | tag (16)
+//	"RDKS", 1 | rounds (4) | store ID (8) | generation (8) | nonce (12) | keys | tag (16)
 //
-// Sizes are in bytes. The cipher is AES-256-GCM. Its key comes from the password by PBKDF2 with
-// SHA-256. The tag covers the header too.
+// Sizes are in bytes, and numbers are big-endian. The keys are JSON, encrypted with AES-256-GCM.
+// The cipher's key comes from the password by PBKDF2 with SHA-256, whose salt is the store ID and
+// the generation. The tag covers the header too.
+//
+// The generation starts at a random value, and every write increments it, so it shows which of two
+// files is newer. It is part of the salt for the sake of release 0.7.0, which knows only the main
+// file, and preserves nothing but its header when it changes a key. The main file is therefore
+// written first, and is the newer one if the generations are equal. The price is one key derivation
+// for each change.
 package keystore
 
 import (
@@ -19,7 +27,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
+	"log/slog"
 	"maps"
 	"path"
 	"slices"
@@ -30,8 +38,11 @@ import (
 	"redoubt/vfs"
 )
 
-// FileName is the name of the key store file within its directory.
-const FileName = "keys.sealed"
+// The names of the main file and of its copy within the store's directory.
+const (
+	FileName     = "keys.sealed"
+	CopyFileName = "keys.sealed.copy"
+)
 
 const (
 	magic      = "RDKS\x01"
@@ -56,28 +67,30 @@ type Options struct {
 	FS       vfs.FS
 	Dir      string
 	Password string
-	Rounds   int // PBKDF2 iterations for a new file; 0 selects the default
+	Rounds   int          // PBKDF2 iterations for a new store; 0 selects the default
+	Log      *slog.Logger // receives warnings about a new store and about repairs; may be nil
 }
 
-// Store is an open key store file. It is safe for concurrent use.
+// Store is an open key store. It is safe for concurrent use.
 type Store struct {
-	fs     vfs.FS
-	name   string
-	lock   *vfs.RootLock
-	header []byte
-	aead   cipher.AEAD
-	keys   atomic.Pointer[map[string]*Key] // keys by name; always matches the file on disk
+	fs       vfs.FS
+	dir      string
+	password string
+	lock     *vfs.RootLock
+	keys     atomic.Pointer[map[string]*Key] // keys by name; a restart would find them
 
-	mu sync.Mutex
-	// writeErr records a failed write. The file's content is then unknown, so later updates fail.
+	mu     sync.Mutex
+	header header // of the latest write
+	// writeErr records a failed write. The files' contents are then unknown, so later updates fail.
 	writeErr error
 }
 
-// Open opens or creates the key store in opt.Dir. Only one process may have it open.
+// Open opens the key store in opt.Dir, or creates it if both of its files are missing. If one file
+// is missing, corrupt or outdated, Open writes it again. If it cannot tell which file has the
+// current keys, it returns an error and changes neither. Only one process may have the store open.
 func Open(opt Options) (*Store, error) {
-	s := &Store{name: path.Join(opt.Dir, FileName)}
 	if opt.Password == "" {
-		return nil, fmt.Errorf("%s: the password is empty", s.name)
+		return nil, fmt.Errorf("%s: the password is empty", path.Join(opt.Dir, FileName))
 	}
 
 	if err := opt.FS.MkdirAll(opt.Dir); err != nil {
@@ -85,98 +98,104 @@ func Open(opt Options) (*Store, error) {
 	}
 	root, err := opt.FS.OpenRoot(opt.Dir)
 	if err != nil {
-		return nil, err
+		return nil, addPermissionAdvice(err)
 	}
-	s.fs = root.FS
+	s := &Store{fs: root.FS, dir: opt.Dir, password: opt.Password}
 	s.lock, err = vfs.LockRoot(root, path.Join(opt.Dir, "in_use.lock"))
 	if err != nil {
-		return nil, err
+		return nil, addPermissionAdvice(err)
 	}
 
-	if err := s.load(opt); err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w", s.name, err), s.Close())
+	log := cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
+	if err := s.load(cmp.Or(opt.Rounds, defaultRounds), log); err != nil {
+		return nil, errors.Join(addPermissionAdvice(err), s.Close())
 	}
 	return s, nil
 }
 
-func (s *Store) load(opt Options) error {
-	file, err := s.fs.Open(s.name)
-	if errors.Is(err, fs.ErrNotExist) {
-		// Create an empty store with a new salt.
-		opt.Rounds = cmp.Or(opt.Rounds, defaultRounds)
-		header := append(binary.BigEndian.AppendUint32([]byte(magic), uint32(opt.Rounds)), RandomBytes(16)...)
-		if err := s.initCipherFromPassword(header, opt.Password); err != nil {
-			return err
-		}
-		return s.saveKeys(map[string]*Key{})
-	}
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-
-	size, err := file.Size()
-	if err != nil {
-		return err
-	}
-	sealed, err := io.ReadAll(io.NewSectionReader(file, 0, size))
-	if err != nil {
-		return err
-	}
-	return s.decryptKeys(sealed, opt.Password)
+// header is the part of a file that is not encrypted.
+type header struct {
+	rounds     uint32
+	storeID    uint64
+	generation uint64
 }
 
-// initCipherFromPassword initializes the store's cipher from the password and the header's PBKDF2
-// parameters.
-func (s *Store) initCipherFromPassword(header []byte, password string) error {
-	rounds := binary.BigEndian.Uint32(header[len(magic):])
-	if rounds == 0 || rounds > maxRounds {
-		return errors.New("the file is corrupt: restore it from a copy")
+func newHeader(rounds int) header {
+	return header{
+		rounds:     uint32(rounds),
+		storeID:    binary.BigEndian.Uint64(RandomBytes(8)),
+		generation: binary.BigEndian.Uint64(RandomBytes(8)),
 	}
+}
 
-	salt := header[len(magic)+4:]
-	key, err := pbkdf2.Key(sha256.New, password, salt, int(rounds), 32)
+// isNewerThan compares two headers of one store. It allows for a generation that has wrapped around.
+func (h header) isNewerThan(other header) bool { return int64(h.generation-other.generation) > 0 }
+
+func (h header) salt() []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, h.storeID), h.generation)
+}
+
+func (h header) encode() []byte {
+	return append(binary.BigEndian.AppendUint32([]byte(magic), h.rounds), h.salt()...)
+}
+
+// deriveCipher returns the cipher of a file with this header.
+func (h header) deriveCipher(password string) (cipher.AEAD, error) {
+	key, err := pbkdf2.Key(sha256.New, password, h.salt(), int(h.rounds), 32)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s.header = header
-	s.aead, err = cipher.NewGCMWithRandomNonce(block)
-	return err
+	return cipher.NewGCMWithRandomNonce(block)
 }
 
-func (s *Store) decryptKeys(sealed []byte, password string) error {
+// decryptKeys verifies the contents of a file, and returns its header and its keys.
+func decryptKeys(sealed []byte, password string) (header, map[string]*Key, error) {
 	if len(sealed) < headerSize || !strings.HasPrefix(string(sealed), magic) {
-		return errors.New("not a key file, or written by a newer version")
+		return header{}, nil, errors.New("not a key file, or written by a newer version")
 	}
-	if err := s.initCipherFromPassword(sealed[:headerSize:headerSize], password); err != nil {
-		return err
+	h := header{
+		rounds:     binary.BigEndian.Uint32(sealed[len(magic):]),
+		storeID:    binary.BigEndian.Uint64(sealed[len(magic)+4:]),
+		generation: binary.BigEndian.Uint64(sealed[len(magic)+12:]),
+	}
+	if h.rounds == 0 || h.rounds > maxRounds {
+		return header{}, nil, errors.New("the file is corrupt")
 	}
 
-	keys := map[string]*Key{}
-	plaintext, err := s.aead.Open(nil, nil, sealed[headerSize:], s.header)
-	if err != nil || json.Unmarshal(plaintext, &keys) != nil {
-		return errors.New("the password is wrong, or the file is corrupt")
+	aead, err := h.deriveCipher(password)
+	if err != nil {
+		return header{}, nil, err
 	}
-	s.keys.Store(&keys)
-	return nil
+	keys := map[string]*Key{}
+	plaintext, err := aead.Open(nil, nil, sealed[headerSize:], sealed[:headerSize])
+	if err != nil || json.Unmarshal(plaintext, &keys) != nil {
+		return header{}, nil, errors.New("the password is wrong, or the file is corrupt")
+	}
+	return h, keys, nil
 }
 
+// saveKeys writes the keys to both files as the next generation, and then makes them visible.
 func (s *Store) saveKeys(keys map[string]*Key) error {
 	plaintext, err := json.Marshal(keys)
 	if err != nil {
 		return err
 	}
 
-	err = s.fs.Publish(s.name, func(w io.Writer) error {
-		_, err := w.Write(s.aead.Seal(slices.Clone(s.header), nil, plaintext, s.header))
-		return err
-	})
+	s.header.generation++
+	aead, err := s.header.deriveCipher(s.password)
 	if err != nil {
 		return err
+	}
+	sealed := aead.Seal(s.header.encode(), nil, plaintext, s.header.encode())
+
+	for _, name := range []string{FileName, CopyFileName} {
+		if err := s.writeFile(path.Join(s.dir, name), sealed); err != nil {
+			return err
+		}
 	}
 
 	// The keys become visible only if a restart would find them.
@@ -185,6 +204,19 @@ func (s *Store) saveKeys(keys map[string]*Key) error {
 	}
 	s.keys.Store(&keys)
 	return nil
+}
+
+func (s *Store) writeFile(name string, contents []byte) error {
+	return s.fs.Publish(name, func(w io.Writer) error {
+		_, err := w.Write(contents)
+		return err
+	})
+}
+
+// refuseUpdates makes all later updates fail, because a write has failed with err.
+func (s *Store) refuseUpdates(err error) {
+	s.writeErr = fmt.Errorf("keys can't be changed until the key server is restarted: %w",
+		addPermissionAdvice(err))
 }
 
 // RandomBytes returns n cryptographically secure random bytes.
@@ -223,7 +255,7 @@ func (s *Store) Update(name string, change func(old *Key) (*Key, error)) error {
 	}
 
 	if err := s.saveKeys(keys); err != nil {
-		s.writeErr = fmt.Errorf("keys can't be changed until the key server is restarted: %w", err)
+		s.refuseUpdates(err)
 	}
 	return s.writeErr
 }

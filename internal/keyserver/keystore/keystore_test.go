@@ -3,7 +3,6 @@ package keystore
 import (
 	"bytes"
 	"encoding/binary"
-	"io"
 	"strconv"
 	"testing"
 
@@ -29,11 +28,12 @@ func encryptedStoreFile(t testing.TB) []byte {
 	s, err := Open(testOptions(disk))
 	require.NoError(t, err)
 	require.NoError(t, addKey(s, "k"))
-	f, err := disk.Open(s.name)
-	require.NoError(t, err)
-	b, err := io.ReadAll(io.NewSectionReader(f, 0, 1<<20))
-	require.NoError(t, err)
-	return b
+	return readFile(t, disk, mainPath)
+}
+
+func tryToDecrypt(sealed []byte, password string) error {
+	_, _, err := decryptKeys(sealed, password)
+	return err
 }
 
 func TestAcknowledgedKeysSurvivePowerLoss(t *testing.T) {
@@ -66,21 +66,21 @@ func TestAcknowledgedKeysSurvivePowerLoss(t *testing.T) {
 func TestFileIsEncryptedAndAuthenticated(t *testing.T) {
 	file := encryptedStoreFile(t)
 	require.NotContains(t, string(file), "Versions")
-	require.ErrorContains(t, new(Store).decryptKeys(file, "wrong"), "the password is wrong")
+	require.ErrorContains(t, tryToDecrypt(file, "wrong"), "the password is wrong")
 	for i := range file {
 		changed := bytes.Clone(file)
 		changed[i] ^= 1
 		if binary.BigEndian.Uint32(changed[len(magic):]) < 1000 { // skip large PBKDF2 iteration counts, which are slow
-			require.Error(t, new(Store).decryptKeys(changed, "secret"), "byte %d is changed", i)
+			require.Error(t, tryToDecrypt(changed, "secret"), "byte %d is changed", i)
 		}
-		require.Error(t, new(Store).decryptKeys(file[:i], "secret"), "cut at %d", i)
+		require.Error(t, tryToDecrypt(file[:i], "secret"), "cut at %d", i)
 	}
 }
 
 func TestReadsVersion1File(t *testing.T) {
-	var s Store
-	require.NoError(t, s.decryptKeys(golden.ReadOrCreateFrozenFile(t, "testdata/v1.sealed", encryptedStoreFile(t)), "secret"))
-	require.Equal(t, material, string(s.Get("k").Versions[0]))
+	_, keys, err := decryptKeys(golden.ReadOrCreateFrozenFile(t, "testdata/v1.sealed", encryptedStoreFile(t)), "secret")
+	require.NoError(t, err)
+	require.Equal(t, material, string(keys["k"].Versions[0]))
 }
 
 func TestSecondOpenOfKeyStoreFails(t *testing.T) {
@@ -95,7 +95,7 @@ func FuzzDecryptKeys(f *testing.F) {
 	f.Add(encryptedStoreFile(f))
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		if len(b) < headerSize || binary.BigEndian.Uint32(b[len(magic):]) < 100 {
-			_ = new(Store).decryptKeys(b, "secret")
+			_ = tryToDecrypt(b, "secret")
 		}
 	})
 }
