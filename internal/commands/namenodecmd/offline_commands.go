@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	iofs "io/fs"
 	"path"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"redoubt/blockstore"
@@ -61,26 +59,8 @@ func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 	case journal.NeedsRepair(err) && cfg.Group != nil:
 		return fmt.Errorf("%w\n%s\nOnly if the others are lost too, see the possible repairs with: %s",
 			err, t.formatStandbyAdvice(), t.formatCommand("recover"))
-	case journal.NeedsRepair(err):
-		return fmt.Errorf("%w\nTo see the possible repairs, run: %s", err, t.formatCommand("recover"))
-	case errors.Is(err, syscall.ENOSPC):
-		return fmt.Errorf("%w\nNo edit is lost. Free a few megabytes on the disk of %s, "+
-			"without removing anything from its subdirectory current, and start again",
-			err, strings.Join(cfg.NameDirs, " or "))
-	case isDeniedInNameDir(err, cfg):
-		return fmt.Errorf("%w\nNo edit is lost: %s", err, journal.PermissionAdvice)
 	}
-	return err
-}
-
-// isDeniedInNameDir reports whether err denies access to a file of the NameNode's directories.
-func isDeniedInNameDir(err error, cfg *namenode.Config) bool {
-	denied, ok := errors.AsType[*iofs.PathError](err)
-	if !ok || !errors.Is(denied, iofs.ErrPermission) {
-		return false
-	}
-	isAncestor := func(dir string) bool { return strings.HasPrefix(denied.Path+"/", path.Clean(dir)+"/") }
-	return slices.ContainsFunc(slices.Concat(cfg.NameDirs, cfg.Durable.EditsDirs), isAncestor)
+	return namenode.AddRecoveryAdvice(err, cfg, t.formatCommand("recover"))
 }
 
 // formatStandbyAdvice says how to replace the directories of an HA NameNode. The NameNode rejoins
