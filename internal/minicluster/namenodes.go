@@ -6,6 +6,7 @@ import (
 	"fmt"
 	iofs "io/fs"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,6 +23,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	nameserver "redoubt/internal/namenode/server"
 	"redoubt/internal/node"
+	"redoubt/internal/shellquote"
 )
 
 // nameNode is one of the cluster's NameNodes. It keeps its ports across restarts.
@@ -80,9 +82,8 @@ func (c *Cluster) initNameNodes() error {
 	}
 
 	file := filepath.Join(c.cfg.Dir, raftAddrsFile)
-	text, err := os.ReadFile(file)
-	known := strings.Fields(string(text))
-	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
+	known, err := readRaftAddrs(file)
+	if err != nil {
 		return fmt.Errorf("minicluster: %w", err)
 	}
 
@@ -99,6 +100,25 @@ func (c *Cluster) initNameNodes() error {
 
 	content := []byte(strings.Join(known, "\n") + "\n")
 	return replaceFilesInDir(c.cfg.Dir, map[string][]byte{raftAddrsFile: content})
+}
+
+// readRaftAddrs returns the addresses in a raftAddrsFile, or none if the file is missing.
+func readRaftAddrs(file string) ([]string, error) {
+	text, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
+		return nil, err
+	}
+
+	var addrs []string
+	for line := range strings.Lines(string(text)) {
+		// A line that is cut short may still be an address, with another port.
+		addr, isComplete := strings.CutSuffix(line, "\n")
+		if _, err := netip.ParseAddrPort(addr); err != nil || !isComplete {
+			return nil, fmt.Errorf("%s is corrupt; remove it, and the NameNodes get new addresses", file)
+		}
+		addrs = append(addrs, addr)
+	}
+	return addrs, nil
 }
 
 // onNameNodeFailure sends err to the Failed channel if no majority of NameNodes remains.
@@ -121,13 +141,18 @@ func (c *Cluster) onNameNodeFailure(err error) {
 
 // StartNameNodes starts every stopped NameNode on its old ports, and waits until one is active.
 func (c *Cluster) StartNameNodes(ctx context.Context) error {
-	started := false
-	order := c.nameNodes
-	if c.isFirstNameNodeWiped() { // start the wiped NameNode last, so it can copy from an active one
-		order = slices.Concat(c.nameNodes[1:], c.nameNodes[:1])
+	// A NameNode without data starts last, so that it can copy from an active one.
+	var formatted, empty []*nameNode
+	for _, m := range c.nameNodes {
+		if m.isFormatted() {
+			formatted = append(formatted, m)
+		} else {
+			empty = append(empty, m)
+		}
 	}
 
-	for _, m := range order {
+	started := false
+	for _, m := range slices.Concat(formatted, empty) {
 		if m.runningServer() != nil {
 			continue
 		}
@@ -158,7 +183,7 @@ func (c *Cluster) startNameNode(ctx context.Context, i int) (server, error) {
 	cfg.Prepare = func(ctx context.Context) error { return c.formatOrBootstrap(ctx, i, &cfg.NameNode) }
 	srv, err := nameserver.Start(ctx, cfg)
 	if err != nil {
-		return nil, err
+		return nil, c.addRecoveryAdvice(err, i, &cfg.NameNode)
 	}
 	c.timing.Store(newNameNodeTiming(cfg.NameNode))
 
@@ -174,6 +199,28 @@ func (c *Cluster) startNameNode(ctx context.Context, i int) (server, error) {
 		nn.httpsPort = addrPort(a)
 	}
 	return srv, nil
+}
+
+// addRecoveryAdvice appends the remedy, if there is one, to the startup error of NameNode i.
+func (c *Cluster) addRecoveryAdvice(err error, i int, cfg *namenode.Config) error {
+	if c.temporary { // its files are gone before anyone could repair them
+		return err
+	}
+
+	dir := c.nameDir(i)
+	if journal.NeedsRepair(err) && cfg.Group != nil {
+		aside := filepath.Join(dir, journal.DiscardedName) + "." + time.Now().Format("20060102-150405")
+		return fmt.Errorf("%w\nThe other NameNodes have the whole namespace. To copy it from them, "+
+			"move this NameNode's files aside, and start the cluster again:\n  mv %s %s",
+			err, shellquote.Quote(filepath.Join(dir, "current")), shellquote.Quote(aside))
+	}
+
+	advised := namenode.AddRecoveryAdvice(err, cfg, "namenode recover --name-dir "+shellquote.Quote(dir))
+	if journal.NeedsRepair(err) {
+		return fmt.Errorf("%w\nThe program namenode is part of every release. "+
+			"In the source tree, build it with: go build -o bin/ ./cmd/namenode", advised)
+	}
+	return advised
 }
 
 // chooseHTTPSPort returns the HTTPS port, or "" for none. Under HTTPS_ONLY it is the HTTP port.
@@ -308,8 +355,8 @@ func (c *Cluster) listNameNodeAddresses() (list []nameserver.Peer) {
 // formatOrBootstrap initializes empty name directories. The first NameNode formats a new namespace,
 // and the others copy it from the active NameNode.
 func (c *Cluster) formatOrBootstrap(ctx context.Context, i int, cfg *namenode.Config) error {
-	_, err := journal.ReadClusterInfo(cfg.FS, cfg.NameDirs)
-	if !errors.Is(err, iofs.ErrNotExist) {
+	isEmpty, err := journal.NeedsFormat(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+	if err != nil || !isEmpty {
 		return err
 	}
 
@@ -331,11 +378,13 @@ func (c *Cluster) formatOrBootstrap(ctx context.Context, i int, cfg *namenode.Co
 // isFirstNameNodeWiped reports whether the first NameNode has no data although another has. It must
 // then join the others rather than format a second cluster.
 func (c *Cluster) isFirstNameNodeWiped() bool {
-	formatted := func(m *nameNode) bool {
-		_, err := journal.ReadClusterInfo(m.directFS(), m.dirs)
-		return !errors.Is(err, iofs.ErrNotExist)
-	}
-	return slices.ContainsFunc(c.nameNodes[1:], formatted) && !formatted(c.nameNodes[0])
+	return slices.ContainsFunc(c.nameNodes[1:], (*nameNode).isFormatted) && !c.nameNodes[0].isFormatted()
+}
+
+// isFormatted reports whether the NameNode's directory holds a namespace, or may hold one.
+func (n *nameNode) isFormatted() bool {
+	isEmpty, err := journal.NeedsFormat(n.directFS(), n.dirs, nil)
+	return err != nil || !isEmpty
 }
 
 // areAllNameNodesVoters reports whether every running NameNode is a Raft voter and has caught up.

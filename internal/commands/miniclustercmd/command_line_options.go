@@ -164,7 +164,7 @@ func (o *options) parseArgs(e *cli.Env, args []string) (exitStatus int, mustExit
 	}
 
 	if err := o.applyStoredNodes(flags); err != nil {
-		return reportError(e, err), true
+		return reportError(e, addHintToStartupError(err, o.cfg.Dir)), true
 	}
 	if max(len(o.cfg.OtherRPCPorts), len(o.cfg.OtherHTTPPorts)) >= o.cfg.NameNodes {
 		fmt.Fprintln(e.Stderr, "fs minicluster: --other-rpc-ports or --other-http-ports "+

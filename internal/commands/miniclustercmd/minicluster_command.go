@@ -51,7 +51,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	}
 	cluster, err := minicluster.New(ctx, o.cfg)
 	if err != nil {
-		return reportError(e, addFlagHintToStartupError(err))
+		return reportError(e, addHintToStartupError(err, o.cfg.Dir))
 	}
 
 	err = o.announceReady(ctx, e, cluster, time.Since(begun))
