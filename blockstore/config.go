@@ -42,6 +42,10 @@ type Config struct {
 	// OnVersionRecreated is called when a volume that has blocks gets a new VERSION file in place
 	// of a missing one. Unlike the other callbacks, it runs within Open or AddVolume.
 	OnVersionRecreated func(volume, file string)
+	// OnMetaFileMissing, if not nil, is called when startup quarantines a data file that has bytes
+	// but no meta file. It receives the file's old and new paths. It is not called for an array,
+	// whose files the operator cannot reach.
+	OnMetaFileMissing func(oldPath, newPath string)
 }
 
 // A Reservation is the disk space on a volume that is reserved for non-DFS use. It is given both as

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 
@@ -487,9 +488,12 @@ func (s *Store) quarantineUnpairedBlockFiles(vol *volume, files *blockFiles) err
 		if size < 0 {
 			continue
 		}
-		if err := vol.quarantineFile(vol.dataPath(files.id, replicaDir(dir))); err != nil {
+		name := vol.dataPath(files.id, replicaDir(dir))
+		earlier := vol.quarantine.listFiles(files.id)
+		if err := vol.quarantineFile(name); err != nil {
 			return err
 		}
+		s.reportMissingMetaFile(vol, files.id, name, earlier)
 	}
 
 	for _, m := range files.metas {
@@ -502,6 +506,19 @@ func (s *Store) quarantineUnpairedBlockFiles(vol *volume, files *blockFiles) err
 		return vol.quarantineFile(vol.partialChunkChecksumFilePath(files.id))
 	}
 	return vol.removePartialChunkChecksumFile(files)
+}
+
+// reportMissingMetaFile calls Config.OnMetaFileMissing for the data file that has just been moved
+// from oldPath. earlier lists what the quarantine had of the block before.
+func (s *Store) reportMissingMetaFile(vol *volume, id dfs.BlockID, oldPath string, earlier []quarantinedFile) {
+	if s.cfg.OnMetaFileMissing == nil || vol.redundant != nil {
+		return
+	}
+	for _, file := range vol.quarantine.listFiles(id) {
+		if file.Size > 0 && !slices.Contains(earlier, file) {
+			s.notifier.enqueueCallback(func() { s.cfg.OnMetaFileMissing(oldPath, vol.quarantinePath(file.Name)) })
+		}
+	}
 }
 
 func (v *volume) removePartialChunkChecksumFile(f *blockFiles) error {

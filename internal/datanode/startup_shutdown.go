@@ -162,6 +162,7 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 		LocalReaders:           dn.localReaders(),
 		OnCorrupt:              dn.onCorruptReplica,
 		OnTruncated:            dn.onReplicaTruncated,
+		OnMetaFileMissing:      dn.onMetaFileMissing,
 		OnVolumeFailed:         dn.onVolumeFailed,
 		OnStallEnded:           func() { signalWithoutBlocking(dn.state.stallEnded) },
 		OnWALError:             func(err error) { dn.cfg.Log.Error("write-ahead log error", "err", err) },

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"path"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -65,5 +66,34 @@ func TestStartupSkipsNameNodeThatHangs(t *testing.T) {
 		time.Sleep(time.Minute)
 		assert.True(t, askedSecond.Load())
 		require.NoError(t, dn.Close())
+	})
+}
+
+func TestMissingMetaFileIsLoggedWithItsRemedy(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, _ := startCluster(t, 0)
+		disk := vfs.NewMem()
+		cfg := newTestDataNodeConfig(disk, nn.addr)
+		cfg.Volumes = cfg.Volumes[:1]
+		require.NoError(t, startTestDataNode(t, cfg).Close())
+
+		// The quarantine has a file of the same name already, so the message must name the new one.
+		pools, err := disk.ReadDir(cfg.Volumes[0].Dir + "/current")
+		require.NoError(t, err)
+		pool := cfg.Volumes[0].Dir + "/current/" + pools[0].Name + "/current"
+		dataFile := pool + "/finalized/subdir0/subdir0/blk_1"
+		require.NoError(t, disk.MkdirAll(path.Dir(dataFile)))
+		for _, name := range []string{dataFile, pool + "/aside/blk_1"} {
+			require.NoError(t, disk.Publish(name, func(w io.Writer) error {
+				_, err := io.WriteString(w, "data")
+				return err
+			}))
+		}
+
+		var log bytes.Buffer
+		cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+		require.NoError(t, startTestDataNode(t, cfg).Close())
+		require.Contains(t, log.String(), "mv "+pool+"/aside/blk_1.1 "+dataFile+
+			" && fs debug computeMeta -block "+dataFile+" -out "+dataFile+"_GENSTAMP.meta")
 	})
 }

@@ -205,6 +205,17 @@ func (dn *DataNode) onCorruptReplica(b blockstore.CorruptReplica) {
 	dn.reportReplicaEvent(protocol.EventCorrupt, b.Block, b.Storage)
 }
 
+// onMetaFileMissing logs how to return a data file to service. Only the operator may do that,
+// because nothing vouches for the file's bytes.
+func (dn *DataNode) onMetaFileMissing(oldPath, newPath string) {
+	command := fmt.Sprintf("mv %s %s && fs debug computeMeta -block %[2]s -out %s",
+		shellquote.Quote(newPath), shellquote.Quote(oldPath), shellquote.Quote(oldPath+"_GENSTAMP.meta"))
+	dn.cfg.Log.Warn("quarantined a block file that has no checksum file. If the block is missing, "+
+		"you can use its unverified bytes: stop the DataNode, run the command, and start it again. "+
+		"GENSTAMP is the number after the block's name in fs fsck / -files -blocks -openforwrite",
+		"file", newPath, "command", command)
+}
+
 // onReplicaTruncated logs that an unfinished replica was truncated at startup. It is not reported
 // to the NameNodes, because block recovery compares all replicas.
 func (dn *DataNode) onReplicaTruncated(b blockstore.CorruptReplica) {

@@ -251,6 +251,8 @@ func addBlockProblems(
 		restore += " If a disk was mounted late, recover the blocks beneath it with redoubt.datanode.import.dir."
 		restore += " Outdated replicas may still hold a file's earlier bytes: " +
 			"search the DataNodes' directories for the block's name, and save those files."
+		restore += " If only a checksum file is lost, fs debug computeMeta writes a new one: " +
+			"see \"Damaged file of a volume\" in the troubleshooting guide."
 		restore += " To save a corrupt file with its errors, use fs -get -ignoreCrc."
 		restore += " Only if no DataNode or disk can come back, " +
 			"restore the files from a backup, or run fs fsck / -delete."
