@@ -38,8 +38,9 @@ func (v *volume) addRemedy(err error) error {
 		return fmt.Errorf("%w. To repair the volume, "+
 			"remove that directory if it is empty, and restart the DataNode", err)
 	case errors.Is(failed, fs.ErrPermission):
-		return fmt.Errorf("%w. The files of a volume must belong to the DataNode's user: change their owner "+
-			"with chown -R, and restart the DataNode", err)
+		return fmt.Errorf("%w. The files of a volume must belong to the DataNode's user, "+
+			"and be readable and writable by it: correct that with chown -R or chmod -R u+rwX, "+
+			"and restart the DataNode", err)
 	}
 	return err
 }

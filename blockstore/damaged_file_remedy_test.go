@@ -9,7 +9,7 @@ import (
 )
 
 func TestVersionFileThatCannotBeOpenedHasARemedy(t *testing.T) {
-	for cause, remedy := range map[error]string{syscall.EISDIR: "remove that directory", syscall.EACCES: "chown -R"} {
+	for cause, remedy := range map[error]string{syscall.EISDIR: "remove that directory", syscall.EACCES: "chown -R or chmod"} {
 		err := &fs.PathError{Op: "read", Path: "/v/current/VERSION", Err: cause}
 		require.ErrorContains(t, new(volume).addRemedy(err), remedy)
 	}

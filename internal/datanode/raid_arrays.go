@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/shellquote"
 	"redoubt/internal/wire/control"
 )
@@ -178,7 +180,12 @@ func (dn *DataNode) ArrayReplace(
 					member.Dir, shellquote.Quote(member.Dir+"/."), shellquote.Quote(req.New))
 			}
 
-			if err := arr.Replace(member.Dir, req.New); err != nil {
+			err := arr.Replace(member.Dir, req.New)
+			if errors.Is(err, fs.ErrPermission) {
+				return nil, dfs.Errorf(dfs.IllegalArgument, "%v. %s, and repeat this command",
+					err, health.RAIDDiskPermissionAdvice)
+			}
+			if err != nil {
 				return nil, dfs.Errorf(dfs.IllegalArgument, "%v", err)
 			}
 			return &control.ArrayReplaceReply{ID: arr.Status().ID}, nil

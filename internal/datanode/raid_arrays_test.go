@@ -9,7 +9,9 @@ import (
 
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/test/faultfs"
+	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
 
@@ -50,5 +52,30 @@ func TestReplicaThatARebuildHasLostIsReported(t *testing.T) {
 		require.NoError(t, n.listRAIDArrays()[0].Replace("/a", "/new"))
 		synctest.Wait()
 		require.Equal(t, []dfs.Block{b}, n.state.store.CorruptReplicas())
+	})
+}
+
+func TestDeniedAccessToAnArrayDiskNamesARemedy(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, _ := startCluster(t, 0)
+		disks := faultfs.New(vfs.NewMem())
+		cfg := newTestDataNodeConfig(disks, nn.addr)
+		cfg.Volumes = nil
+		cfg.Arrays = []ArrayConfig{{Members: []array.Member{{Dir: "/a"}, {Dir: "/b"}, {Dir: "/c"}}}}
+		require.NoError(t, startTestDataNode(t, cfg).Close())
+
+		disks.SetHook(faultfs.FailOn(syscall.EACCES, func(op faultfs.Op) bool { return op.Name == "/b/array" }))
+		n := startTestDataNode(t, cfg)
+		var problems health.Problems
+		problems.AddRAIDVolume("h:1", &n.RAIDArrayStatuses()[0])
+		require.Contains(t, problems[0].Remedy, "chown -R")
+
+		replace := &control.ArrayReplaceRequest{Old: "/b", New: "/b"}
+		_, err := n.ArrayReplace(t.Context(), replace)
+		require.ErrorContains(t, err, "chown -R")
+
+		disks.SetHook(nil)
+		_, err = n.ArrayReplace(t.Context(), replace)
+		require.NoError(t, err)
 	})
 }

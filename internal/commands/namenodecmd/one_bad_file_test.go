@@ -500,6 +500,6 @@ func TestDeniedAccessToNameDirNamesARemedy(t *testing.T) {
 	for name, isAdvised := range map[string]bool{"/a/current/edits_inprogress_7": true, "/another/keytab": false} {
 		denied := fmt.Errorf("no name directory is left: %w", &fs.PathError{Op: "open", Path: name, Err: syscall.EACCES})
 		advice := offlineTool{}.addRecoveryAdvice(denied, cfg).Error()
-		require.Equal(t, isAdvised, strings.Contains(advice, "chown"), advice)
+		require.Equal(t, isAdvised, strings.Contains(advice, "chown -R or chmod"), advice)
 	}
 }

@@ -103,8 +103,9 @@ func explainLackOfRepair(r *Report) string {
 }
 
 // PermissionAdvice is the remedy for a file that the NameNode's user may not read.
-const PermissionAdvice = "the files of a name directory must belong to the NameNode's user; " +
-	"change their owner with chown -R, or run this command as that user"
+const PermissionAdvice = "the files of a name directory must belong to the NameNode's user, " +
+	"and be readable and writable by it; correct that with chown -R or chmod -R u+rwX, " +
+	"or run this command as that user"
 
 const unreadableFileAdvice = `
 An unreadable file may be intact. First check the disk and its cable, and start the NameNode again.

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -58,12 +59,18 @@ func (p *Problems) AddFailedVolume(severity Severity, dir, summary, ipcAddr stri
 	p.Add(DataNodeVolumeFailed, severity, summary, remedy)
 }
 
+// RAIDDiskPermissionAdvice is the remedy for a disk of an array that the DataNode may not access.
+const RAIDDiskPermissionAdvice = "The files of a disk must belong to the DataNode's user, " +
+	"and be readable and writable by it: correct that with chown -R or chmod -R u+rwX"
+
 // AddRAIDVolume appends the problems of a RAID-5 volume. node is the address of its DataNode.
 func (p *Problems) AddRAIDVolume(node string, array *dfs.ArrayStatus) {
 	var dirs []string
+	isDenied := false
 	for _, member := range array.Members {
 		if member.State != "active" {
 			dirs = append(dirs, member.Dir)
+			isDenied = isDenied || strings.Contains(member.Err, fs.ErrPermission.Error())
 		}
 	}
 
@@ -85,6 +92,9 @@ func (p *Problems) AddRAIDVolume(node string, array *dfs.ArrayStatus) {
 		p.Add(DataNodeRAIDDegraded, Warning, volume+" is being rebuilt onto "+array.Rebuild.Dir,
 			"Wait for the rebuild. Until it is complete, "+
 				"the loss of another disk would destroy the volume's data.")
+	case array.Degraded && isDenied:
+		p.Add(DataNodeRAIDDegraded, Critical, volume+" has lost "+missing+": permission denied",
+			"Keep the disk, and do not erase it. "+RAIDDiskPermissionAdvice+". Then "+replace)
 	case array.Degraded:
 		p.Add(DataNodeRAIDDegraded, Critical, volume+" has lost "+missing+" and has no spare disk",
 			"The loss of another disk would destroy the volume's data. "+
@@ -102,7 +112,8 @@ func (p *Problems) AddRAIDVolume(node string, array *dfs.ArrayStatus) {
 			p.Add(DataNodeRAIDDiskErrors, Warning,
 				fmt.Sprintf("disk %s of %s may be dying: %d stripe units were unreadable or corrupt",
 					member.Dir, volume, member.BadUnits),
-				"To repair them, run fs dfsadmin -raidVerify "+nodeArg+". Check the disk and its cable. "+
+				"To repair them, run fs dfsadmin -raidVerify "+nodeArg+". Check the disk and its cable, "+
+					"and that the DataNode's user can read and write its files. "+
 					"To replace it, stop the DataNode, copy "+member.Dir+" to a new disk with cp -a, "+
 					"mount that in its place, start the DataNode, and repeat the repair. "+
 					"In either case, finally restart the DataNode, which resets the count.")
