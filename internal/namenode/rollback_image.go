@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"redoubt/dfs"
 	"redoubt/fsimage"
@@ -305,6 +306,13 @@ func RollBackAlone(cfg *Config) error {
 	}
 
 	ns, cluster, err := loadRolledBackNamespace(images, found.Upgrade)
+	isDamaged := journal.IsCorruptionError(err) || errors.Is(err, syscall.EIO)
+	if isDamaged && cfg.RollBackUpgrade && !found.Decided {
+		// The cause is not wrapped, because it would ask for a repair that the namespace does not need.
+		return fmt.Errorf("namenode: the upgrade cannot be rolled back, because its rollback image is "+
+			"damaged: %s\nNothing was changed. Without the rollback option, "+
+			"the NameNode starts with its current namespace", err.Error())
+	}
 	if err != nil {
 		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
 	}

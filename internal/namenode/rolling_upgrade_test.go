@@ -180,6 +180,26 @@ func garbleFiles(t *testing.T, fs vfs.FS, dir, prefix string) {
 	}
 }
 
+func TestCorruptRollbackImageAdvisesAStartWithoutTheOption(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc, root := newTestCluster(t, 0), asUser("root")
+		_, err := tc.PrepareUpgrade(ctx, root)
+		require.NoError(t, err)
+		tc.stop()
+		garbleFiles(t, tc.fs, tc.cfg.NameDirs[0]+"/rollback", "fsimage_")
+
+		tc.cfg.RollBackUpgrade = true
+		_, err = Start(ctx, tc.cfg)
+		require.ErrorContains(t, err, "Without the rollback option")
+		require.False(t, journal.NeedsRepair(err))
+
+		tc.cfg.RollBackUpgrade = false
+		n, err := Start(ctx, tc.cfg)
+		require.NoError(t, err)
+		require.NoError(t, n.Close())
+	})
+}
+
 // Neither unreadable files nor a truncate that never finishes can block a rollback.
 func TestUpgradeRollbackNeedsOnlyItsImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
