@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -72,4 +73,33 @@ func TestPublishStaysInTheDirectoryThatItOpened(t *testing.T) {
 		return os.Symlink(victim, dir+"/current")
 	}))
 	require.FileExists(t, dir+"/moved/f")
+}
+
+func TestPublishErrorsNameTheFile(t *testing.T) {
+	dir := t.TempDir()
+	writeByte := func(w io.Writer) error {
+		_, err := w.Write([]byte{1})
+		return err
+	}
+	requireNamed := func(name string, err error) {
+		require.ErrorContains(t, err, name)
+		require.NotContains(t, err.Error(), "/proc/self")
+	}
+
+	// The temporary file cannot be created.
+	tooLong := dir + "/" + strings.Repeat("x", 255)
+	requireNamed(tooLong, vfs.OS().Publish(tooLong, writeByte))
+
+	// It cannot be renamed.
+	require.NoError(t, os.Mkdir(dir+"/directory", 0o755))
+	requireNamed(dir+"/directory", vfs.OS().Publish(dir+"/directory", writeByte))
+
+	// It cannot be written or synced, because Publish has closed it.
+	var closed io.Writer
+	require.NoError(t, vfs.OS().Publish(dir+"/file", func(w io.Writer) error {
+		closed = w
+		return nil
+	}))
+	requireNamed(dir+"/file", writeByte(closed))
+	requireNamed(dir+"/file", closed.(interface{ Sync() error }).Sync())
 }

@@ -35,19 +35,42 @@ func (o osFS) Publish(name string, write func(w io.Writer) error) (err error) {
 
 	temp, err := createTempFileWithRetry(dirPath, filepath.Base(name), o)
 	if err != nil {
-		return err
+		return blameFile(name, err)
 	}
 	// Remove the temporary file unless it was renamed. The error is ignored, so that it cannot look
 	// like a failure of Publish; RemoveStaleTempFiles removes any leftover.
 	defer func() { _ = temp.Cleanup() }()
 
-	if err := write(temp); err != nil {
+	if err := write(tempFileWriter{temp, name}); err != nil {
 		return err
 	}
 	if err := temp.CloseAtomicallyReplace(); err != nil {
-		return err
+		return blameFile(name, err)
 	}
 	return dir.Sync()
+}
+
+// blameFile makes an error of a step of Publish name the file that is being published. The paths
+// of the steps come from pathOfOpenDir, and mean nothing to a user.
+func blameFile(name string, err error) error {
+	switch failed := err.(type) {
+	case *os.PathError:
+		return &os.PathError{Op: failed.Op, Path: name, Err: failed.Err}
+	case *os.LinkError:
+		return &os.PathError{Op: failed.Op, Path: name, Err: failed.Err}
+	}
+	return err
+}
+
+// tempFileWriter writes the temporary file that will replace the named one.
+type tempFileWriter struct {
+	temp *renameio.PendingFile
+	name string
+}
+
+func (w tempFileWriter) Write(p []byte) (int, error) {
+	n, err := w.temp.Write(p)
+	return n, blameFile(w.name, err)
 }
 
 // pathOfOpenDir returns a path to an open directory. On Linux the path goes through the file
@@ -71,3 +94,6 @@ func createTempFileWithRetry(dir, base string, o osFS) (*renameio.PendingFile, e
 		}
 	}
 }
+
+// Sync lets the writer of a large file limit how much of it waits in the page cache.
+func (w tempFileWriter) Sync() error { return blameFile(w.name, w.temp.Sync()) }
