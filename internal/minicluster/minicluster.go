@@ -154,6 +154,10 @@ type Cluster struct {
 	// shortCircuit is zero unless the DataNodes have domain sockets.
 	shortCircuit client.ShortCircuitConfig
 
+	// configMu is held while a NameNode is configured, so that Config.NameNode and Config.Server
+	// need not be safe for concurrent use.
+	configMu sync.Mutex
+
 	addMu    sync.Mutex // held while a DataNode is added; acquired before mu
 	isClosed bool
 

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"redoubt/dfs"
 	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode"
@@ -141,29 +143,34 @@ func (c *Cluster) onNameNodeFailure(err error) {
 
 // StartNameNodes starts every stopped NameNode on its old ports, and waits until one is active.
 func (c *Cluster) StartNameNodes(ctx context.Context) error {
-	// A NameNode without data starts last, so that it can copy from an active one.
 	var formatted, empty []*nameNode
 	for _, m := range c.nameNodes {
-		if m.isFormatted() {
+		switch {
+		case m.runningServer() != nil:
+		case m.isFormatted():
 			formatted = append(formatted, m)
-		} else {
+		default:
 			empty = append(empty, m)
 		}
 	}
+	if len(formatted)+len(empty) == 0 {
+		return errors.New("minicluster: the NameNode is already running")
+	}
 
-	started := false
-	for _, m := range slices.Concat(formatted, empty) {
-		if m.runningServer() != nil {
-			continue
-		}
-		started = true
+	// These start concurrently, because one with a corrupt file waits until the others have a leader.
+	starts, startCtx := errgroup.WithContext(ctx)
+	for _, m := range formatted {
+		starts.Go(func() error { return m.startAsync(startCtx) })
+	}
+	if err := starts.Wait(); err != nil {
+		return err
+	}
+
+	// A NameNode without data starts last, so that it can copy from an active one.
+	for _, m := range empty {
 		if err := m.startAsync(ctx); err != nil {
 			return err
 		}
-	}
-
-	if !started {
-		return errors.New("minicluster: the NameNode is already running")
 	}
 	return c.waitForActiveNameNode(ctx)
 }
@@ -172,11 +179,13 @@ func (c *Cluster) StartNameNodes(ctx context.Context) error {
 // only while another one is active.
 func (c *Cluster) startNameNode(ctx context.Context, i int) (server, error) {
 	nn := c.nameNodes[i]
+	c.configMu.Lock()
 	cfg, err := c.nameNodeConfig(i)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = c.configureHTTPS(&cfg.Web, nn.chooseHTTPSPort(cfg.Web.Policy))
 	}
-	if err := c.configureHTTPS(&cfg.Web, nn.chooseHTTPSPort(cfg.Web.Policy)); err != nil {
+	c.configMu.Unlock()
+	if err != nil {
 		return nil, err
 	}
 

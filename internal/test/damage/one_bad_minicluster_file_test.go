@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -130,11 +131,11 @@ func TestOneBadFileOfAMiniclusterLeavesAWayOut(t *testing.T) {
 	sweepMinicluster(t, 1, func(string) bool { return true })
 }
 
-// Each trial waits for elections, so this sweep takes only what is particular to a minicluster. The
-// first NameNode founds the Raft group, and therefore takes another path than the second.
+// The first NameNode founds the Raft group, and therefore takes another path than the second. The
+// third is like the second.
 func TestOneBadFileOfAnHAMiniclusterLeavesAWayOut(t *testing.T) {
 	long.SkipUnlessEnabled(t)
 	sweepMinicluster(t, 3, func(file string) bool {
-		return file == "members" || file == "name/current/VERSION" || file == "name2/current/VERSION"
+		return file == "members" || strings.HasPrefix(file, "name/") || strings.HasPrefix(file, "name2/")
 	})
 }
