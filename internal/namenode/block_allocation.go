@@ -23,6 +23,8 @@ import (
 // AddBlock waits briefly until the second-to-last block has minimum replication. It does not wait
 // for the last block, since that would stall every writer at every block. The exception is with
 // block tokens: a DataNode must then confirm the last block's length, which quotas count.
+//
+// If the new block is refused, such as by a quota, the previous one is committed nevertheless.
 func (n *NameNode) AddBlock(
 	ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest,
 ) (*dfs.LocatedBlock, error) {
@@ -63,6 +65,7 @@ func (n *NameNode) AddBlock(
 		return edit, err
 	})
 	if err != nil {
+		n.commitPreviousBlock(ctx, r, req)
 		return nil, err
 	}
 	added, ok := result.(*op.AddBlockResult)
@@ -111,20 +114,8 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 		return nil, nil, err
 	}
 	if req.Previous != nil {
-		if err := r.checkFinishedBlockLocked(&file, req.Holder, *req.Previous); err != nil {
+		if err := r.checkPreviousBlockLocked(req, &file); err != nil {
 			return nil, nil, err
-		}
-	}
-
-	// Reject an impossible length for the previous block group. Once it was in the edit log, the
-	// group could never be completed.
-	if edit.Previous.ID.IsStriped() && n.blocks.IsBlockGroupLengthInvalid(edit.Previous) {
-		return nil, nil, &dfs.Error{
-			Kind: dfs.Other,
-			Path: req.Path,
-			Msg: fmt.Sprintf("Commit length %d of block group %s in %s is wrong: "+
-				"a group can't be empty, or shorter than its internal blocks on the DataNodes",
-				edit.Previous.Length, edit.Previous, req.Path),
 		}
 	}
 
@@ -151,6 +142,63 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 	}
 	n.blocks.SetIncarnations(edit.Pipeline)
 	return edit, targets, nil
+}
+
+// checkPreviousBlockLocked returns an error if req.Previous, which must not be nil, cannot end at
+// the length that the writer gives.
+func (r *request) checkPreviousBlockLocked(req *protocol.AddBlockRequest, file *namespace.Inode) error {
+	previous := *req.Previous
+	if err := r.checkFinishedBlockLocked(file, req.Holder, previous); err != nil {
+		return err
+	}
+
+	// Reject an impossible length for the previous block group. Once it was in the edit log, the
+	// group could never be completed.
+	if previous.ID.IsStriped() && r.n.blocks.IsBlockGroupLengthInvalid(previous) {
+		return &dfs.Error{
+			Kind: dfs.Other,
+			Path: req.Path,
+			Msg: fmt.Sprintf("Commit length %d of block group %s in %s is wrong: "+
+				"a group can't be empty, or shorter than its internal blocks on the DataNodes",
+				previous.Length, previous, req.Path),
+		}
+	}
+	return nil
+}
+
+// commitPreviousBlock commits the block that the writer has finished, after addBlock has refused it
+// the next one. colinmarc/hdfs and hdfs-native never name that block again, so they could not close
+// the file otherwise. The block must pass the same checks as in an addBlock that succeeds.
+func (n *NameNode) commitPreviousBlock(ctx context.Context, r *request, req *protocol.AddBlockRequest) {
+	if req.Previous == nil {
+		return
+	}
+
+	// The writer needs the reason for the refusal. If this fails too, the file just stays open.
+	result, _ := n.mutateNamespace(ctx, r, opAddBlock, req.Path, func(r *request) (op.Op, error) {
+		file, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
+		if err != nil {
+			return nil, err
+		}
+		last, ok := n.ns.LastBlock(file.ID)
+		if !ok || last.ID != req.Previous.ID || last.State != protocol.BlockUnderConstruction {
+			return nil, nil
+		}
+		if err := r.checkPreviousBlockLocked(req, &file); err != nil {
+			return nil, err
+		}
+
+		return &op.UpdateBlocks{
+			Head:   r.newIdempotentOpHeader(0),
+			File:   file.ID,
+			Holder: req.Holder,
+			Action: op.BlockCommit,
+			Block:  n.removePaddingLocked(file.ID, *req.Previous),
+		}, nil
+	})
+	if _, isCommitted := result.(*op.BlockChange); isCommitted {
+		n.leases.committed.RecordCommitted(req.Previous.ID, false, r.now)
+	}
 }
 
 // chooseBlockTargetsLocked returns the DataNodes for a file's next block, or an error if too few

@@ -11,6 +11,7 @@ import (
 // does not always tell them apart, because hdfs-native and colinmarc/hdfs append without a new one.
 //
 //	complete, addBlock       must agree with the end of the file; see checkFinishedBlockLocked
+//	a refused addBlock       commits its previous block only if that passes the same check
 //	abandonBlock             drops no block that an append has reopened
 //	updateBlockForPipeline   must not name an outdated generation stamp
 //	updatePipeline           likewise, and shortens no block
