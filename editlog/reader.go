@@ -1,6 +1,7 @@
 package editlog
 
 import (
+	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ type Reader struct {
 	seg    Segment // the segment being read; its Name is the full path, for error messages
 	size   int64
 	header Header
+	head   []byte // the encoded header
 	seed   uint32
 
 	offset int64 // offset of the next batch
@@ -59,6 +61,11 @@ func OpenReader(fs vfs.FS, dir string, seg Segment, want *dfs.ClusterInfo) (*Rea
 
 	r.closer = file
 	return r, nil
+}
+
+// NewReader is like OpenReader for the first seg.Size bytes of any source. Close does not close it.
+func NewReader(contents io.ReaderAt, seg Segment, want *dfs.ClusterInfo) (*Reader, error) {
+	return newSegmentReader(contents, seg.Size, seg, want)
 }
 
 // newSegmentReader reads and validates the segment header, and returns a Reader for the batches.
@@ -98,13 +105,48 @@ func newSegmentReader(
 		}
 	}
 
-	r.offset, r.next = headerSize, r.header.First
+	r.head, r.offset, r.next = head, headerSize, r.header.First
 	r.prealloc = preallocTracker{chunk: r.header.Fill, size: headerSize, known: true}
 	return r, nil
 }
 
 // Header returns the segment's header.
 func (r *Reader) Header() Header { return r.header }
+
+// RawHeader returns the bytes that precede the first batch. They must not be modified.
+func (r *Reader) RawHeader() []byte { return r.head }
+
+// SkipTo makes the Reader continue with the batch at offset, which must begin with transaction next.
+// Both come from an earlier Reader of the segment; see Offset and NextTx.
+func (r *Reader) SkipTo(offset int64, next dfs.TxID) {
+	r.offset, r.next = offset, next
+	r.prealloc.known = false
+}
+
+// CopyBatches writes the remaining batches to w as they are stored, each after verifying it. They
+// must reach to the end of the file, so a torn tail or preallocated space is a *CorruptError.
+func (r *Reader) CopyBatches(w io.Writer) error {
+	out := bufio.NewWriterSize(w, int(min(max(r.size-r.offset, 1), readAheadSize)))
+	for r.offset < r.size {
+		start := r.offset
+		_, err := r.Next()
+		if err == io.EOF || errors.Is(err, ErrTorn) {
+			err = r.corruptErrorAtCurrentOffset(corruptionErrorf("no valid batch, although %d bytes were durable", r.size))
+		}
+		if err != nil {
+			return err
+		}
+
+		batch, err := r.readBufferedRange(start, int(r.offset-start))
+		if err == nil {
+			_, err = out.Write(batch)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return out.Flush()
+}
 
 // Offset returns the offset of the next batch or, after the last, the end of the valid data.
 func (r *Reader) Offset() int64 { return r.offset }
