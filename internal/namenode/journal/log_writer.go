@@ -41,6 +41,7 @@ type logWriter struct {
 	syncMarker        editlog.Batch // the empty batch that is appended as a sync marker
 	idleTimer         *time.Timer
 	lastWatermarkSync time.Time  // when the watermarks were last synced
+	editedAt          time.Time  // when the last record was synced; zero until the first one
 	lastFileCheck     time.Time  // when the open files were last checked to exist
 	activeBuf         []*nameDir // scratch list of the active log directories
 }
@@ -137,6 +138,8 @@ func (w *logWriter) appendAndSync(batches ...*editlog.Batch) error {
 	hasRecords := last >= w.next // a sync marker has none
 	if hasRecords {
 		w.hasSyncMarker = false
+		w.editedAt = time.Now()
+		w.publishLogEnd()
 	}
 	w.next = last + 1
 	w.s.durable.txid.Store(uint64(last))
@@ -183,6 +186,7 @@ func (w *logWriter) raiseIDFloors(floors Floors) error {
 	}
 
 	w.s.durable.raiseIDFloors(floors)
+	w.publishLogEnd()
 	return nil
 }
 
@@ -264,6 +268,7 @@ func (w *logWriter) switchSegment() error {
 	w.first, w.hasSyncMarker = w.next, true
 	w.mark.segment = w.first
 	w.s.stats.recordCurrentSegment(w.first)
+	defer w.publishLogEnd()
 	return w.forEachLogDir(w.startSegment, nil)
 }
 

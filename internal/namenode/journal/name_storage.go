@@ -34,6 +34,7 @@ type store struct {
 	log         logWriter
 	stats       statsRecorder
 	durable     durableState
+	logEnd      publishedLogEnd
 	checkpoints checkpointerState
 	workers     sync.WaitGroup
 	closing     closeState
@@ -176,6 +177,7 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 		return err
 	}
 
+	log.publishLogEnd()
 	s.triggerCheckpointIfDue(recovered.last)
 	s.opt.Logger.Info("journal opened",
 		"txid", recovered.last, "image", recovered.image.TxID, "replayed", recovered.replayedTxns,
