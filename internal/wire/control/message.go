@@ -163,6 +163,7 @@ type HeartbeatRequest struct {
 	Quarantined, Purgeable int64
 	// OverdueScrubs lists the volumes whose scrubs take longer than their period.
 	OverdueScrubs []string
+	NameCopy      protocol.NameCopyReport
 }
 
 // ShutdownReport names a DataNode that is stopping.
@@ -188,6 +189,7 @@ type HeartbeatReply struct {
 	// LongestParity is the length in bytes of the parity block for which each volume must keep
 	// space free. It is 0 if there are no parity groups, or the NameNode is not active.
 	LongestParity int64
+	NameCopy      protocol.NameCopyOrder
 }
 
 // UpgradeStatus reports to a DataNode whether a rolling upgrade is in progress.
