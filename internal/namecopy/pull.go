@@ -428,7 +428,7 @@ func (p *pull) publishSegment(listed protocol.NameFile, contents io.ReaderAt) er
 func (p *pull) finalizeOpenSegment(listed, open protocol.NameFile) error {
 	local, err := p.dir.FS.Open(path.Join(p.dir.Path, open.Name))
 	if err == nil {
-		err = p.publishSegment(listed, &splicedFile{local, open.Size, p.openSourceFile(listed)})
+		err = p.publishSegment(listed, SpliceFiles(local, open.Size, p.openSourceFile(listed)))
 		_ = local.Close() // it was only read
 	}
 	if err == nil {
@@ -451,7 +451,7 @@ func (p *pull) appendToOpenSegment(listed protocol.NameFile, offset int64, next 
 	}
 
 	// The header is the copy's own. It seeds the checksums, so only batches of this segment pass.
-	reader, err := openSegment(&splicedFile{local, offset, p.openSourceFile(listed)}, p.from, listed)
+	reader, err := openSegment(SpliceFiles(local, offset, p.openSourceFile(listed)), p.from, listed)
 	if err != nil {
 		_ = local.Close() // nothing was written
 		return p.publishSegment(listed, p.openSourceFile(listed))
@@ -524,7 +524,11 @@ func (f sourceFile) ReadAt(b []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
-// splicedFile has the bytes of head up to split, and those of tail from there on.
+// SpliceFiles returns a file with the bytes of head up to split, and those of tail from there on.
+func SpliceFiles(head io.ReaderAt, split int64, tail io.ReaderAt) io.ReaderAt {
+	return &splicedFile{head, split, tail}
+}
+
 type splicedFile struct {
 	head  io.ReaderAt
 	split int64
