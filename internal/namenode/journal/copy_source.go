@@ -58,15 +58,20 @@ func (w *logWriter) publishLogEnd() {
 func (e *logEnd) describe(cluster dfs.ClusterInfo) *protocol.NameCopy {
 	described := &protocol.NameCopy{
 		Cluster:       cluster,
+		Epochs:        describeEpochStarts(e.mark.starts),
 		TxID:          e.mark.durable,
 		BlockIDFloor:  e.mark.floors.BlockID,
 		GenStampFloor: e.mark.floors.GenStamp,
 	}
-	for _, start := range e.mark.starts {
-		described.Epochs = append(described.Epochs, protocol.EpochStart{Epoch: start.epoch, First: start.first})
-	}
 	if !e.editedAt.IsZero() {
 		described.EditedAt = e.editedAt.UnixMilli()
+	}
+	return described
+}
+
+func describeEpochStarts(starts []epochStart) (described []protocol.EpochStart) {
+	for _, start := range starts {
+		described = append(described, protocol.EpochStart{Epoch: start.epoch, First: start.first})
 	}
 	return described
 }

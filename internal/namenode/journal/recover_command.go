@@ -57,7 +57,7 @@ func RunRecoveryTool(repairer Repairer, choice string, in io.Reader, out io.Writ
 
 	printChoices(out, report)
 	if choice == "" {
-		choice = promptForRepair(in, out)
+		choice = PromptForChoice(in, out)
 		if choice == "" {
 			fmt.Fprintln(out, "Nothing was changed.")
 			return ErrNothingChosen
@@ -72,7 +72,8 @@ func RunRecoveryTool(repairer Repairer, choice string, in io.Reader, out io.Writ
 	return nil
 }
 
-func promptForRepair(in io.Reader, out io.Writer) string {
+// PromptForChoice asks which of the printed choices to apply. It returns "" if the user wants none.
+func PromptForChoice(in io.Reader, out io.Writer) string {
 	fmt.Fprint(out, "\nWhich one? (empty: none) ")
 	line, err := bufio.NewReader(in).ReadString('\n')
 	if err != nil && err != io.EOF {
