@@ -318,9 +318,14 @@ func runRecover(ctx context.Context, a *program.App, args []string) int {
 	flags := a.NewFlagSet("recover",
 		"Reads every file of the name directories, lists the corrupt and unreadable ones, and offers\n"+
 			"repairs. It changes nothing until you choose a repair, and never deletes a file:\n"+
-			"discarded files are quarantined.")
+			"discarded files are quarantined.\n\n"+
+			"With --from, it offers the copies of the namespace that DataNodes keep instead. That restores\n"+
+			"name directories which are lost, damaged, outdated or reformatted. Stop the NameNode first,\n"+
+			"and leave the DataNodes running.")
 	choice := flags.String("choice", "", "apply the repair `NAME` without asking")
-	_, cfg, code, done := parseOfflineCommandArgs(a, flags, args)
+	from := flags.StringSlice("from", nil, "restore the namespace from `HOST:PORT|DIR`: the IPC address of a "+
+		"DataNode (port "+config.DefaultDataRPCPort+" by default), or one of its volumes; may be a list")
+	conf, cfg, code, done := parseOfflineCommandArgs(a, flags, args)
 	if done {
 		return code
 	}
@@ -328,6 +333,10 @@ func runRecover(ctx context.Context, a *program.App, args []string) int {
 	if err := resolveNameDirs(a, &cfg); err != nil {
 		return reportErrorAndGetExitCode(a, "recover", err)
 	}
-	err := newOfflineTool(a, a.Stdout).Recover(ctx, cfg, *choice, a.Stdin)
-	return reportErrorAndGetExitCode(a, "recover", err)
+
+	tool := newOfflineTool(a, a.Stdout)
+	if flags.Changed("from") {
+		return reportErrorAndGetExitCode(a, "recover", tool.RestoreCopy(ctx, conf, cfg, *from, *choice, a.Stdin))
+	}
+	return reportErrorAndGetExitCode(a, "recover", tool.Recover(ctx, cfg, *choice, a.Stdin))
 }

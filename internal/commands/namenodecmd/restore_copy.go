@@ -1,0 +1,369 @@
+package namenodecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	iofs "io/fs"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/config"
+	"redoubt/internal/namecopy"
+	"redoubt/internal/namenode"
+	"redoubt/internal/namenode/journal"
+	"redoubt/internal/protocol"
+	"redoubt/internal/shellquote"
+	"redoubt/internal/wire/control"
+	"redoubt/vfs"
+)
+
+// This file implements "namenode recover --from". It lists the copies of the namespace on the given
+// DataNodes and volumes, and lets journal.Repairer restore the chosen one.
+
+// copyResponseTimeout limits the wait for a DataNode, which may have to open its arrays first.
+const copyResponseTimeout = 2 * time.Minute
+
+// foundCopy is one copy of the namespace.
+type foundCopy struct {
+	*protocol.NameCopy
+	place  string // the DataNode or the directory, as the user has named it
+	source namecopy.Source
+}
+
+// copyChoice is a state of the namespace, with all copies that end in it.
+type copyChoice struct {
+	id     string
+	copies []foundCopy
+}
+
+// RestoreCopy lists the copies of the namespace in places, each a DataNode's IPC address or a
+// directory. It restores the copy whose ID is choiceID, or prompts for one.
+func (t offlineTool) RestoreCopy(
+	ctx context.Context, conf *config.Conf, cfg namenode.Config, places []string, choiceID string, in io.Reader,
+) error {
+	if cfg.Group != nil {
+		return dfs.Errorf(dfs.IllegalArgument, "--from restores only a NameNode without high availability. %s\n"+
+			"If all NameNodes are lost, restore one with a configuration that lists no others", t.formatStandbyAdvice())
+	}
+
+	finder := &copyFinder{conf: conf, fs: cfg.FS}
+	defer finder.close()
+	choices, err := finder.listChoices(ctx, places, t.Out)
+	if err != nil {
+		return err
+	}
+
+	repairer := journal.Repairer{FS: cfg.FS, Names: cfg.NameDirs, Edits: cfg.Durable.EditsDirs}
+	existing := repairer.DescribeHistory()
+	report, err := journal.Inspect(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs...)
+	isIntact := err == nil && report.Recoverable && existing != nil
+	sortCopyChoices(choices, existing, isIntact)
+	t.printCopyChoices(choices, cfg.NameDirs, existing, isIntact)
+
+	if choiceID == "" {
+		choiceID = journal.PromptForChoice(in, t.Out)
+	}
+	if choiceID == "" {
+		fmt.Fprintf(t.Out, "Nothing was changed. To restore the first copy, run: %s --from %s --choice %s\n",
+			t.formatCommand("recover"), shellquote.Quote(strings.Join(places, ",")), choices[0].id)
+		return journal.ErrNothingChosen
+	}
+
+	i := slices.IndexFunc(choices, func(c copyChoice) bool { return c.id == choiceID })
+	if i < 0 {
+		return dfs.Errorf(dfs.IllegalArgument, "%q is not one of the choices above, so nothing was changed. "+
+			"A copy's name changes with each edit: stop the NameNode first", choiceID)
+	}
+	return t.restoreChoice(ctx, cfg, repairer, choices[i])
+}
+
+// copyFinder collects the copies on DataNodes and in directories.
+type copyFinder struct {
+	conf    *config.Conf
+	fs      vfs.FS
+	clients []*control.NameCopyClient
+}
+
+func (f *copyFinder) close() {
+	for _, client := range f.clients {
+		client.Close()
+	}
+}
+
+// listChoices returns the copies in all places, and prints a warning for each problem. It fails if
+// there is no copy at all.
+func (f *copyFinder) listChoices(ctx context.Context, places []string, out io.Writer) ([]copyChoice, error) {
+	if len(places) == 0 || slices.Contains(places, "") {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "--from needs the address of a DataNode, or a directory")
+	}
+
+	var choices []copyChoice
+	var problems []error
+	for _, place := range places {
+		copies, err := f.listCopies(ctx, place)
+		if len(copies) == 0 && err == nil {
+			err = errors.New("it has no copy of the namespace. At most three DataNodes keep one by default, " +
+				"so name all of them, separated by commas")
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", place, err))
+		}
+
+		for _, found := range copies {
+			id := formatCopyID(found.NameCopy)
+			i := slices.IndexFunc(choices, func(c copyChoice) bool { return c.id == id })
+			if i < 0 {
+				i, choices = len(choices), append(choices, copyChoice{id: id})
+			}
+			choices[i].copies = append(choices[i].copies, found)
+		}
+	}
+
+	if len(choices) == 0 {
+		return nil, fmt.Errorf("found nothing to restore, so nothing was changed:\n%w", errors.Join(problems...))
+	}
+	for _, problem := range problems {
+		fmt.Fprintf(out, "WARNING: %v\n", problem)
+	}
+	return choices, nil
+}
+
+// formatCopyID names a state of a namespace. The hash tells clusters and histories apart.
+func formatCopyID(c *protocol.NameCopy) string {
+	hash := crc32.Checksum(fmt.Append(nil, c.Cluster, c.Position()), protocol.Castagnoli)
+	return fmt.Sprintf("copy-%d-%08x", c.TxID, hash)
+}
+
+// listCopies returns the usable copies in one place, and an error about any others.
+func (f *copyFinder) listCopies(ctx context.Context, place string) ([]foundCopy, error) {
+	dir, err := filepath.Abs(place)
+	if err != nil {
+		return nil, err
+	}
+	dir = filepath.ToSlash(dir)
+
+	_, _, addrErr := net.SplitHostPort(place)
+	_, statErr := f.fs.Stat(dir)
+	switch {
+	case strings.HasPrefix(place, "raid5:"):
+		return nil, errors.New("only its DataNode can read an array: start that, and give its IPC address")
+	case strings.ContainsAny(place, `/\`) || (addrErr != nil && statErr == nil):
+		return f.listCopiesInDir(dir)
+	case addrErr != nil:
+		return f.listCopiesOnDataNode(ctx, net.JoinHostPort(place, config.DefaultDataRPCPort))
+	}
+	return f.listCopiesOnDataNode(ctx, place)
+}
+
+// listCopiesInDir accepts a DataNode's volume, or the directory of one copy.
+func (f *copyFinder) listCopiesInDir(path string) (copies []foundCopy, err error) {
+	if _, err := f.fs.Stat(path); err != nil {
+		return nil, err
+	}
+
+	dirs, err := namecopy.ListDirsOfVolume(f.fs, path)
+	if errors.Is(err, iofs.ErrNotExist) {
+		dirs, err = []namecopy.Dir{{FS: f.fs, Path: path}}, nil
+	}
+
+	for _, dir := range dirs {
+		described, describeErr := dir.Describe()
+		if describeErr == nil {
+			copies = append(copies, foundCopy{described, dir.Path, dir})
+		} else if !errors.Is(describeErr, iofs.ErrNotExist) {
+			err = errors.Join(err, describeErr)
+		}
+	}
+	return copies, err
+}
+
+func (f *copyFinder) listCopiesOnDataNode(ctx context.Context, addr string) (copies []foundCopy, err error) {
+	auth, err := f.conf.RPCCredentials(true)
+	if err != nil {
+		return nil, err
+	}
+	client := control.NewNameCopyClient(control.ClientConfig{
+		Addr:            addr,
+		User:            f.conf.User(),
+		Auth:            auth,
+		ResponseTimeout: copyResponseTimeout,
+	})
+	f.clients = append(f.clients, client)
+
+	listCtx, cancel := context.WithTimeout(ctx, copyResponseTimeout)
+	defer cancel()
+	reply, err := client.ListNameCopies(listCtx)
+	if err != nil {
+		return nil, fmt.Errorf("%w\n%s", err, adviseOnDataNodeError(err))
+	}
+
+	for i := range reply.Copies {
+		copies = append(copies, foundCopy{&reply.Copies[i], addr, client})
+	}
+	for _, problem := range reply.Problems {
+		err = errors.Join(err, errors.New(problem))
+	}
+	return copies, err
+}
+
+// adviseOnDataNodeError says what to do if a DataNode does not list its copies.
+func adviseOnDataNodeError(err error) string {
+	if dfs.Is(err, dfs.Permission) {
+		return "Run this command as the user who runs the DataNode."
+	}
+	return "Give the DataNode's IPC address (dfs.datanode.ipc.address, port " + config.DefaultDataRPCPort +
+		" by default). If the DataNode has exited, start it again: it serves its copy while it waits for a " +
+		"NameNode. DataNodes of release 0.7.0 and of Hadoop keep no copy."
+}
+
+// sortCopyChoices puts the copies first that have edits which the name directories lack or cannot
+// read. Within both groups, the latest edit comes first.
+func sortCopyChoices(choices []copyChoice, existing *protocol.NameCopy, isIntact bool) {
+	rank := func(c foundCopy) int {
+		if isIntact && existing.Continues(c.NameCopy) {
+			return 1
+		}
+		return 0
+	}
+
+	// A copy is at least as recent as each copy that it continues, even if the clock has gone back.
+	editedAt := make(map[string]int64)
+	for _, choice := range choices {
+		for _, other := range choices {
+			if choice.copies[0].Continues(other.copies[0].NameCopy) {
+				editedAt[choice.id] = max(editedAt[choice.id], other.copies[0].EditedAt)
+			}
+		}
+	}
+
+	slices.SortStableFunc(choices, func(a, b copyChoice) int {
+		return cmp.Or(
+			cmp.Compare(rank(a.copies[0]), rank(b.copies[0])),
+			cmp.Compare(editedAt[b.id], editedAt[a.id]),
+			cmp.Compare(b.copies[0].TxID, a.copies[0].TxID),
+		)
+	})
+}
+
+// printCopyChoices describes the name directories, whose history is existing, and the choices.
+func (t offlineTool) printCopyChoices(
+	choices []copyChoice, nameDirs []string, existing *protocol.NameCopy, isIntact bool,
+) {
+	state := "no namespace"
+	if existing != nil {
+		state = fmt.Sprintf("cluster %s up to transaction %d", existing.Cluster.ClusterID, existing.TxID)
+		if !isIntact {
+			state += ", but the NameNode cannot start on it"
+		}
+	}
+	fmt.Fprintf(t.Out, "%s: %s\n", strings.Join(nameDirs, ", "), state)
+
+	for _, choice := range choices {
+		first := choice.copies[0]
+		var places []string
+		for _, found := range choice.copies {
+			if found.SetAsideAt != 0 {
+				found.place += " (set aside at " + formatMillis(found.SetAsideAt) + ")"
+			}
+			places = append(places, found.place)
+		}
+
+		fmt.Fprintf(t.Out, "\n  --choice %s\n", choice.id)
+		fmt.Fprintf(t.Out, "    restore cluster %s up to transaction %d, logged at %s\n",
+			first.Cluster.ClusterID, first.TxID, formatMillis(first.EditedAt))
+		fmt.Fprintf(t.Out, "    from: %s\n", strings.Join(places, ", "))
+		fmt.Fprintf(t.Out, "    loses: %s\n", describeRestoreLoss(first.NameCopy, existing, isIntact))
+	}
+}
+
+func formatMillis(unixMillis int64) string {
+	if unixMillis == 0 {
+		return "an unknown time"
+	}
+	return time.UnixMilli(unixMillis).Format("2006-01-02 15:04:05 MST")
+}
+
+// describeRestoreLoss says what is missing after the restore of a copy over an existing history,
+// which may be nil.
+func describeRestoreLoss(restored, existing *protocol.NameCopy, isIntact bool) string {
+	const laterChanges = "any change that the NameNode made after that time"
+	switch {
+	case existing == nil || restored.Continues(existing) && restored.TxID > existing.TxID:
+		return laterChanges
+	case existing.Cluster != restored.Cluster:
+		return laterChanges + ". The other cluster in the name directory is moved aside"
+	case !existing.Continues(restored):
+		return laterChanges + ". The name directory has other edits, which cannot be combined with the copy; " +
+			"it is moved aside"
+	case isIntact:
+		return "nothing, and gains nothing: the name directory has every edit of this copy"
+	}
+	return "only later changes that are unreadable in the name directory; the readable ones are kept"
+}
+
+// restoreChoice installs the first of the choice's copies that can be fetched.
+func (t offlineTool) restoreChoice(
+	ctx context.Context, cfg namenode.Config, repairer journal.Repairer, choice copyChoice,
+) error {
+	reportDiscarded := t.reportDiscarded(&cfg)
+	fmt.Fprintln(t.Out)
+
+	for _, found := range choice.copies {
+		restored, err := repairer.Restore(ctx, found.source, found.NameCopy)
+		reportDiscarded()
+
+		switch {
+		case err == nil:
+			return t.loadRestoredNamespace(ctx, cfg, found.NameCopy, restored)
+		case errors.As(err, new(*journal.DirLockedError)):
+			return fmt.Errorf("%w\nStop that NameNode, and run this command again", err)
+		case !errors.As(err, new(*journal.FetchError)) || ctx.Err() != nil:
+			return fmt.Errorf("%w\nNothing is lost, and this command can be run again", err)
+		}
+		fmt.Fprintf(t.Out, "WARNING: cannot fetch the copy from %s: %v\n", found.place, err)
+	}
+	return errors.New("nothing was changed. Run this command again, or with the address of another DataNode")
+}
+
+// loadRestoredNamespace proves that the NameNode can start, fills the other name directories, and
+// tells the user what remains to be done.
+func (t offlineTool) loadRestoredNamespace(
+	ctx context.Context, cfg namenode.Config, fetched *protocol.NameCopy, restored journal.Restored,
+) error {
+	cfg.Durable.Offline = true
+	nn, err := namenode.Start(ctx, cfg)
+	if err != nil {
+		return fmt.Errorf("the copy was restored, but it has not been loaded: %w", err)
+	}
+	isUpgrading := nn.UpgradeStartTime() != 0
+	if err := nn.Close(); err != nil {
+		return err
+	}
+
+	fmt.Fprintf(t.Out, "Restored cluster %s up to transaction %d.\n", fetched.Cluster.ClusterID, restored.TxID)
+	if restored.TxID > fetched.TxID {
+		fmt.Fprintf(t.Out, "Transactions %d to %d came from the old name directory.\n", fetched.TxID+1, restored.TxID)
+	}
+	if restored.LastDurable > restored.TxID {
+		fmt.Fprintf(t.Out, "Transactions %d to %d are lost: the copy lacks them, and they are unreadable in the "+
+			"old name directory.\n", restored.TxID+1, restored.LastDurable)
+	}
+
+	rollback := journal.RollbackImages{FS: cfg.FS, Dirs: cfg.NameDirs, EditsDirs: cfg.Durable.EditsDirs}
+	if isUpgrading && !rollback.Inspect().HasImage {
+		fmt.Fprintln(t.Out, "The upgrade in progress can no longer be rolled back: a copy has no rollback image.")
+	}
+
+	fmt.Fprintf(t.Out, "Start the NameNode (%s), and any DataNode that has exited.\n", t.formatCommand("run"))
+	fmt.Fprintln(t.Out, "If the DataNodes have blocks of changes that the copy lacks, the NameNode stays in safe "+
+		"mode, and \"fs status\" says how to go on.")
+	return nil
+}
