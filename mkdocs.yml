@@ -96,6 +96,7 @@ nav:
           - contributing/formats/README.md
           - contributing/formats/assumptions.md
           - contributing/formats/namedir.md
+          - contributing/formats/namecopy.md
           - contributing/formats/editlog.md
           - contributing/formats/fsimage.md
           - contributing/formats/records.md
