@@ -17,6 +17,15 @@ func (d *StallDetector) Watch(f FS) FS {
 	return WatchDisks(f, func(string) *StallDetector { return d })
 }
 
+// Unwatch returns the file system for which d.Watch has returned f. f may also be the FS of a Root
+// that such a file system has opened.
+func (d *StallDetector) Unwatch(f FS) FS {
+	if watched, ok := f.(*watchedFS); ok && d != nil {
+		return watched.inner
+	}
+	return f
+}
+
 // WatchDisks is like StallDetector.Watch for a file system that spans several disks. detectorOf
 // returns the detector of the disk that holds a name, or nil.
 func WatchDisks(f FS, detectorOf func(name string) *StallDetector) FS {
