@@ -72,6 +72,17 @@ func (s *Server) Handle(protocol string, version uint64, methods Methods) {
 	s.protocols[protocol] = protocolEntry{protocol, version, maps.Clone(methods)}
 }
 
+// WrapMethods replaces the Serve function of every method registered so far by the result of wrap.
+// It must not be called after Serve.
+func (s *Server) WrapMethods(wrap func(serve func(*Call)) func(*Call)) {
+	for _, e := range s.protocols {
+		for name, method := range e.methods {
+			method.Serve = wrap(method.Serve)
+			e.methods[name] = method
+		}
+	}
+}
+
 // Protocols returns the registered methods by protocol.
 func (s *Server) Protocols() map[string]Methods {
 	all := map[string]Methods{}
