@@ -34,6 +34,8 @@ type DataNode struct {
 	incarnation      atomic.Uint64 // see renewIncarnation
 	isIsolated       atomic.Bool   // see control.HeartbeatReply; the active NameNode's latest word
 	arrays           arraySet
+	follower         *follower // keeps a copy of the namespace
+	nameCopyStalls   nameCopyStalls
 	transferThrottle *throttle.Rate // throttles re-replication
 	repairSlots      chan struct{}  // semaphore of the running transfers and moves
 	moves            *balanceThrottler

@@ -46,6 +46,10 @@ func (dn *DataNode) executeCommand(s *session, epoch uint64, cmd protocol.Comman
 		end := dn.state.deletions.beginCommand()
 		dn.tasks.trySpawn(func() {
 			defer end()
+			if err := dn.awaitNameCopy(s, epoch, cmd); err != nil {
+				finish(err)
+				return
+			}
 			finish(cmp.Or(dn.invalidateReplicas(s, cmd), refusal))
 		})
 	case protocol.CmdVerify:
@@ -120,6 +124,18 @@ func (dn *DataNode) reportUndeletedReplica(kept blockstore.Replica, b dfs.Block)
 	if kept.State != dfs.ReplicaTemporary && (isNewer || isUnfinalized) {
 		dn.reportReplicaEvent(protocol.EventFinalized, kept.Block, kept.Storage)
 	}
+}
+
+// awaitNameCopy holds a command to delete replicas until the copy of the namespace has the edits
+// behind it. If it returns an error, the command is refused.
+func (dn *DataNode) awaitNameCopy(s *session, epoch uint64, cmd protocol.Command) error {
+	err := dn.follower.awaitPass(dn.ctx, s, epoch)
+	if err != nil {
+		for _, b := range cmd.Blocks {
+			dn.cfg.OnRefusal(b.ID)
+		}
+	}
+	return err
 }
 
 // invalidateReplicas deletes replicas on the NameNode's command and reports them as deleted. It

@@ -29,6 +29,8 @@ type session struct {
 	dn   *DataNode
 	addr string
 	nn   *control.NameNodeClient
+	// nameCopies is the follower's client. It is set when the store is opened.
+	nameCopies *control.NameCopyClient
 	// heartbeatNow triggers an immediate heartbeat: after a volume failure, when the DataNode must
 	// register again, or when another NameNode has become active.
 	heartbeatNow chan struct{}
@@ -60,7 +62,7 @@ func newSession(dn *DataNode, addr string) *session {
 	refill := time.NewTimer(time.Hour)
 	refill.Stop()
 
-	return &session{
+	s := &session{
 		dn:                dn,
 		addr:              addr,
 		heartbeatNow:      make(chan struct{}, 1),
@@ -68,16 +70,21 @@ func newSession(dn *DataNode, addr string) *session {
 		refill:            refill,
 		heartbeatInterval: 3 * time.Second,
 		reportInterval:    6 * time.Hour,
-		nn: control.NewNameNodeClient(control.ClientConfig{
-			Addr:            addr,
-			User:            dn.rpcUser(),
-			Auth:            dn.cfg.ToNameNodes,
-			Dial:            dn.cfg.Dial,
-			DialTimeout:     dn.cfg.Timeouts.Dial,
-			MinBackoff:      20 * time.Millisecond,
-			MaxBackoff:      time.Second,
-			ResponseTimeout: nameNodeTimeout,
-		}),
+	}
+	s.nn = control.NewNameNodeClient(s.newClientConfig())
+	return s
+}
+
+func (s *session) newClientConfig() control.ClientConfig {
+	return control.ClientConfig{
+		Addr:            s.addr,
+		User:            s.dn.rpcUser(),
+		Auth:            s.dn.cfg.ToNameNodes,
+		Dial:            s.dn.cfg.Dial,
+		DialTimeout:     s.dn.cfg.Timeouts.Dial,
+		MinBackoff:      20 * time.Millisecond,
+		MaxBackoff:      time.Second,
+		ResponseTimeout: nameNodeTimeout,
 	}
 }
 
@@ -294,7 +301,7 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 
 	s.outageLogged = false
 	s.lastAckedHeartbeat = s.heartbeatsSent
-	delay := s.handleHeartbeatReply(reply, interval)
+	delay := s.handleHeartbeatReply(req, reply, interval)
 
 	// A scanner saves its cursor at once, and the response says which formats the volumes may use.
 	s.dn.startVolumeScanners(volumes)
@@ -339,12 +346,15 @@ func (s *session) newHeartbeatRequest(
 		Quarantined:   quarantined,
 		Purgeable:     purgeable,
 		OverdueScrubs: dn.listOverdueScrubs(),
+		NameCopy:      dn.follower.takeReport(),
 	}
 }
 
 // handleHeartbeatReply adopts the state in a heartbeat response and starts its commands. It returns
 // the delay until the next heartbeat, which is 0 if the DataNode must register again.
-func (s *session) handleHeartbeatReply(reply *control.HeartbeatReply, interval time.Duration) time.Duration {
+func (s *session) handleHeartbeatReply(
+	req *control.HeartbeatRequest, reply *control.HeartbeatReply, interval time.Duration,
+) time.Duration {
 	// A NameNode that does not know this DataNode may belong to another cluster. Its epoch,
 	// feature level and upgrade status mean nothing until the registration has checked that.
 	isRegister := func(cmd protocol.Command) bool { return cmd.Kind == protocol.CmdRegister }
@@ -377,12 +387,14 @@ func (s *session) handleHeartbeatReply(reply *control.HeartbeatReply, interval t
 	dn.updateUpgradeTrash(reply.Upgrade)
 	dn.portSecurity.updateBlockKeys(s.addr, dn.state.cluster.PoolID, reply.Keys, reply.Active)
 	s.startProbes(reply.PeersToProbe)
+	dn.follower.acceptOrder(receivedOrder{reply.NameCopy, s, req.NameCopy}, reply.Active)
 	if reply.Active {
 		dn.isIsolated.Store(reply.IsIsolated)
 		dn.state.store.ReserveSpaceForParity(reply.LongestParity)
 	}
 
-	// The commands come last: a deletion needs the upgrade trash, and a transfer the block keys.
+	// The commands come last: a deletion needs the upgrade trash and the follower's order, and a
+	// transfer the block keys.
 	s.processCommands(reply.Commands, reply.Active)
 	return interval
 }

@@ -86,6 +86,13 @@ func (s *session) reportQuarantinedReplicas(
 		}
 		rest = rest[len(batch):]
 	}
+
+	// A quarantined file may be the last replica of a block that the copy of the namespace still has.
+	if slices.Contains(needs, dfs.NeedDeleted) {
+		if err := s.dn.follower.awaitPass(ctx, s, s.epochIfNameNodeActive()); err != nil {
+			return nil, err
+		}
+	}
 	return needs, nil
 }
 

@@ -24,6 +24,8 @@ var errArrayDuringImport = errors.New("datanode: Hadoop could not read RAID-5 ar
 
 // arraySet holds a DataNode's RAID-5 volumes.
 type arraySet struct {
+	openSlot chan struct{} // a semaphore, held while arrays are opened or closed
+
 	mu   sync.Mutex
 	list []volumeArray
 }
@@ -40,31 +42,62 @@ type volumeArray struct {
 func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
 	var volumes []blockstore.VolumeConfig
 	for _, configured := range dn.cfg.Arrays {
-		name := configured.Name()
-		cfg := configured.toRAIDArrayConfig(&dn.cfg)
-		cfg.QuarantineDir = blockstore.QuarantineDir
-		cfg.OnEvent = func(e array.Event) { dn.handleRAIDArrayEvent(name, e) }
-
-		// An array has a log of its own for small writes.
-		volume := blockstore.VolumeConfig{Dir: "/", Type: configured.Type, Name: name, NoWAL: true}
-		// The whole volume fails only after the array has had its chance to bypass one disk.
-		volume.StallTimeout = max(dn.cfg.Timeouts.Disk, cfg.StallTimeout+cfg.StallTimeout/4)
-
-		arr, err := array.Open(cfg)
-		switch {
-		case array.IsConfigError(err):
-			return nil, errors.Join(fmt.Errorf("datanode: %s: %w", name, err), dn.closeRAIDArrays())
-		case err != nil:
-			volume.Err = err
-		default:
-			volume.FS = arr
-			dn.arrays.mu.Lock()
-			dn.arrays.list = append(dn.arrays.list, volumeArray{arr, name, configured.NoTails})
-			dn.arrays.mu.Unlock()
+		volume := dn.openRAIDArray(configured, false)
+		if array.IsConfigError(volume.Err) {
+			err := fmt.Errorf("datanode: %s: %w", volume.Name, volume.Err)
+			return nil, errors.Join(err, dn.closeRAIDArrays())
 		}
 		volumes = append(volumes, volume)
 	}
 	return volumes, nil
+}
+
+// openExistingRAIDArrays is like openRAIDArrays for a DataNode that has not reached a NameNode. It
+// creates no array, because the disks may not be mounted yet. Every error is that of a volume.
+func (dn *DataNode) openExistingRAIDArrays() (volumes []blockstore.VolumeConfig) {
+	for _, configured := range dn.cfg.Arrays {
+		volumes = append(volumes, dn.openRAIDArray(configured, true))
+	}
+	return volumes
+}
+
+// openRAIDArray returns the volume on an array, which it opens unless that has been done. After a
+// failure, the volume's Err is set.
+func (dn *DataNode) openRAIDArray(configured ArrayConfig, mustExist bool) blockstore.VolumeConfig {
+	name := configured.Name()
+	cfg := configured.toRAIDArrayConfig(&dn.cfg)
+	cfg.MustExist = mustExist
+	cfg.QuarantineDir = blockstore.QuarantineDir
+	cfg.OnEvent = func(e array.Event) { dn.handleRAIDArrayEvent(name, e) }
+
+	// An array has a log of its own for small writes.
+	volume := blockstore.VolumeConfig{Dir: "/", Type: configured.Type, Name: name, NoWAL: true}
+	// The whole volume fails only after the array has had its chance to bypass one disk.
+	volume.StallTimeout = max(dn.cfg.Timeouts.Disk, cfg.StallTimeout+cfg.StallTimeout/4)
+
+	dn.arrays.openSlot <- struct{}{}
+	defer func() { <-dn.arrays.openSlot }()
+	if volume.Err = dn.ctx.Err(); volume.Err != nil { // nothing would close the array
+		return volume
+	}
+	for _, open := range dn.listRAIDArrays() {
+		if open.volume == name {
+			volume.FS = open.Array
+			return volume
+		}
+	}
+
+	arr, err := array.Open(cfg)
+	if err != nil {
+		volume.Err = err
+		return volume
+	}
+
+	volume.FS = arr
+	dn.arrays.mu.Lock()
+	defer dn.arrays.mu.Unlock()
+	dn.arrays.list = append(dn.arrays.list, volumeArray{arr, name, configured.NoTails})
+	return volume
 }
 
 func (dn *DataNode) handleRAIDArrayEvent(name string, event array.Event) {
@@ -104,6 +137,9 @@ func (dn *DataNode) handleRAIDArrayEvent(name string, event array.Event) {
 }
 
 func (dn *DataNode) closeRAIDArrays() error {
+	dn.arrays.openSlot <- struct{}{}
+	defer func() { <-dn.arrays.openSlot }()
+
 	dn.arrays.mu.Lock()
 	list := dn.arrays.list
 	dn.arrays.list = nil

@@ -114,6 +114,7 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 // ones in a heartbeat.
 func (dn *DataNode) reportVolumeChange() {
 	dn.renewIncarnation()
+	dn.follower.noteVolumeChange()
 	for _, s := range dn.sessions {
 		s.requestFullReport()
 		signalWithoutBlocking(s.heartbeatNow)

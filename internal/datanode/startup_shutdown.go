@@ -59,6 +59,8 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 			fence:         fence{saveSlot: make(chan struct{}, 1)},
 		},
 	}
+	dn.follower = newFollower(dn)
+	dn.arrays.openSlot = make(chan struct{}, 1)
 	dn.upgrade.restarting = make(chan struct{})
 	dn.portSecurity = newDataPortSecurity(cfg.Data, dn.rpcUser(), cfg.Log)
 	dn.tasks.slots = netlimit.NewSlots(cfg.Limits.Streams)
@@ -197,6 +199,10 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 	dn.state.self.UUID = store.UUID()
 	dn.state.volumes = dn.cfg.Volumes
 	dn.state.mu.Unlock()
+
+	for _, s := range dn.sessions {
+		s.nameCopies = control.NewFollowerClient(s.newClientConfig(), store.UUID())
+	}
 	close(dn.state.opened)
 	return nil
 }
@@ -204,6 +210,7 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 // startBackgroundTasks starts the NameNode sessions and maintenance tasks. The block store must be
 // open.
 func (dn *DataNode) startBackgroundTasks() {
+	dn.follower.start()
 	for _, s := range dn.sessions {
 		dn.tasks.spawn(s.heartbeatLoop)
 		dn.tasks.spawn(s.reportLoop)
@@ -270,6 +277,7 @@ func (dn *DataNode) shutDown() {
 		_ = s.nn.Close() // pending RPCs fail when the connection closes
 	}
 	dn.tasks.wg.Wait()
+	dn.follower.awaitStop()
 
 	if dn.state.store != nil {
 		dn.saveFencingState()

@@ -147,6 +147,7 @@ func (dn *DataNode) closeStreamsOfFailedVolumes() {
 func (dn *DataNode) onVolumeFailed(volume blockstore.VolumeState) {
 	dn.cfg.Log.Error("volume failed", "dir", volume.Dir, "err", volume.Err)
 	dn.renewIncarnation()
+	dn.follower.noteVolumeChange()
 	dn.counters.VolumeFailures.Add(1)
 	dn.counters.VolumeFailedAt.Store(time.Now().UnixMilli())
 	for _, s := range dn.sessions {

@@ -24,7 +24,7 @@ import (
 )
 
 // rpcServer serves the DataNode's RPC port: ClientDatanodeProtocol, block recovery between
-// DataNodes, and RAID array administration.
+// DataNodes, RAID array administration, and the copies of the namespace.
 type rpcServer struct {
 	dn  *datanode.DataNode
 	cfg *Config
@@ -62,7 +62,30 @@ func newRPCServer(l net.Listener, s *Server, cfg *Config, fdLimit int) *rpcServe
 	rpc.srv.Handle(hdfspb.ClientDatanodeProtocol, hdfsrpc.Version, methods)
 	datanoderpc.HandleInterDatanodeProtocol(rpc.srv, dn)
 	control.HandleArrayProtocol(rpc.srv, dn)
+	rpc.srv.WrapMethods(rpc.holdUntilOpened)
+
+	// A NameNode that has lost its directory needs the copies before it can answer a handshake.
+	control.HandleNameCopyProtocol(rpc.srv, dn)
 	return rpc
+}
+
+// holdUntilOpened makes a method wait for the volumes, so that its callers see a slow DataNode and
+// not a failed one.
+func (s *rpcServer) holdUntilOpened(serve func(*hadooprpc.Call)) func(*hadooprpc.Call) {
+	return func(c *hadooprpc.Call) {
+		select {
+		case <-s.dn.Opened():
+		case <-s.dn.Done():
+		case <-c.Context().Done():
+		}
+
+		select {
+		case <-s.dn.Opened():
+			serve(c)
+		default:
+			hdfsrpc.FailCall(c, dfs.Errorf(dfs.Unavailable, "the DataNode has not opened its volumes"))
+		}
+	}
 }
 
 // RPCProtocols returns the registered RPC methods by protocol.

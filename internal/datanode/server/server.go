@@ -274,19 +274,19 @@ func portNumber(a net.Addr) uint16 {
 	return uint16(number)
 }
 
-// run waits until the volumes are open, and then serves the ports until the DataNode stops. Earlier
+// run serves the ports until the DataNode stops. Until the volumes are open, data transfer
 // connections wait in the listen backlog, so peers see a slow DataNode and not a failed one.
 func (s *Server) run(ctx context.Context) {
 	stopWatching := context.AfterFunc(ctx, func() { _ = s.Close() }) // Close never fails
 	defer stopWatching()
 
+	s.wg.Go(func() { s.rpc.serve(s.dn) }) // see holdUntilOpened
 	select {
 	case <-s.dn.Opened():
 		s.wg.Go(func() { s.transfer.serve(s.dn, s.transfer.l) })
 		if s.socket != nil {
 			s.wg.Go(func() { s.transfer.serve(s.dn, s.socket) })
 		}
-		s.wg.Go(func() { s.rpc.serve(s.dn) })
 	case <-s.dn.Done():
 	}
 

@@ -32,6 +32,7 @@ var policyKeys = map[string]string{
 	hdfspb.DatanodeLifelineProtocol:           "security.datanode.lifeline.protocol.acl",
 	control.NameNodeProtocol:                  "security.datanode.protocol.acl",
 	control.AdminProtocol:                     "security.client.protocol.acl",
+	control.NameCopyProtocol:                  "security.client.datanode.protocol.acl",
 	control.ArrayProtocol:                     "security.client.datanode.protocol.acl",
 }
 

@@ -69,6 +69,7 @@ var rpcPermissions = map[string]methodsByPermission{
 	hdfspb.DatanodeLifelineProtocol: {hadooprpc.DataNodes: "sendLifeline"},
 
 	hdfspb.InterDatanodeProtocol: {hadooprpc.DataNodes: "initReplicaRecovery updateReplicaUnderRecovery"},
+	control.NameCopyProtocol:     {hadooprpc.Superuser: "listNameCopies readNameFile"},
 	control.ArrayProtocol:        {hadooprpc.AnyUser: "arrayStatus", hadooprpc.Superuser: "arrayReplace arrayVerify purgeQuarantine"},
 	hdfspb.ClientDatanodeProtocol: {
 		hadooprpc.CheckedByHandler: "getReplicaVisibleLength", // see minicluster.TestBlockTokenAllowsOnlyLimitedRPCs
