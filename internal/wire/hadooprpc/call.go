@@ -3,6 +3,7 @@ package hadooprpc
 import (
 	"context"
 	"encoding/binary"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -74,6 +75,15 @@ func (c *Call) Context() context.Context {
 		return c.turn
 	}
 	return c.conn.ctx
+}
+
+// IsFromOtherHost reports whether the client runs on another host than the server, as far as the
+// connection shows: a local client uses a loopback address, or the address that it connects to. A
+// container with its own network counts as a host.
+func (c *Call) IsFromOtherHost() bool {
+	client := c.conn.caller.Addr
+	server, isTCP := c.conn.nc.LocalAddr().(*net.TCPAddr)
+	return isTCP && client.IsValid() && !client.IsLoopback() && client != server.AddrPort().Addr().Unmap()
 }
 
 // StateID returns the last transaction ID that the client has seen; ok is false if it sent none. An
