@@ -148,6 +148,12 @@ type LeaseConfig struct {
 	Retry time.Duration
 }
 
+// CopiesKey is the setting for DurableConfig.Copies.
+const CopiesKey = "redoubt.namenode.namespace.copies"
+
+// DefaultCopies is the default of CopiesKey without high availability and without Kerberos.
+const DefaultCopies = 3
+
 // DurableConfig configures the edit log and checkpoints.
 type DurableConfig struct {
 	// EditsDirs is dfs.namenode.edits.dir. If empty, the edit log is stored in NameDirs.
@@ -155,6 +161,9 @@ type DurableConfig struct {
 	CheckpointTxns   int64         // edits between checkpoints (dfs.namenode.checkpoint.txns)
 	CheckpointPeriod time.Duration // time between checkpoints (dfs.namenode.checkpoint.period)
 	Retain           int           // fsimages to retain (dfs.namenode.num.checkpoints.retained)
+	// Copies is the number of DataNodes that keep a copy of the namespace (CopiesKey). Zero means
+	// none, and is the only valid value with HA.
+	Copies int
 	// RetryCacheExpiry is how long a retried call is not executed again
 	// (dfs.namenode.retrycache.expirytime.millis).
 	RetryCacheExpiry time.Duration
@@ -319,6 +328,9 @@ func (c Config) Validate() error {
 		"dfs.namenode.checkpoint.txns %d is not positive", c.Durable.CheckpointTxns)
 	need(c.Durable.CheckpointPeriod > 0,
 		"dfs.namenode.checkpoint.period %v is not positive", c.Durable.CheckpointPeriod)
+	need(c.Durable.Copies >= 0, "%s %d is negative", CopiesKey, c.Durable.Copies)
+	need(c.Durable.Copies <= 0 || c.Group == nil,
+		"%s cannot be combined with high availability, where every NameNode has a copy: unset it", CopiesKey)
 	need((c.Hosts.Include == "" && c.Hosts.Exclude == "") || c.Hosts.ReadFile != nil,
 		"dfs.hosts: no file reader is configured")
 

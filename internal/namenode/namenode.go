@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/namenode/blockmanager"
@@ -62,6 +64,7 @@ type NameNode struct {
 	dataNodeProcesses  *datanodeProcessTracker
 	heartbeatResponses heartbeatResponseCache
 	volumeReports      volumeTracker
+	copies             *copyTracker
 
 	// Other in-memory state, which a restart discards.
 	groups      *usergroups.GroupCache
@@ -84,6 +87,7 @@ type NameNode struct {
 	uncommitted    uncommittedRetention
 
 	longReads   longReadQueues
+	copyReads   *semaphore.Weighted // of maxCopyReads
 	pagedDiffs  pagedDiffCache
 	requestPool requestPool
 	recordPool  sync.Pool // pool of *[]byte buffers for encoded edits

@@ -93,6 +93,8 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	}
 	n.dataNodeProcesses = newDataNodeProcessTracker(
 		cfg.Blocks.Liveness.Heartbeat, cfg.Log, n.blocks.RecordConnection)
+	n.copies = newCopyTracker(cfg.Durable.Copies, cfg.Blocks.Liveness.Heartbeat, n.blocks.IsUpAndInService, now)
+	n.copyReads = semaphore.NewWeighted(maxCopyReads)
 	if err := n.initComponents(&cfg); err != nil {
 		return nil, err
 	}

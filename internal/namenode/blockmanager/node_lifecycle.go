@@ -406,6 +406,14 @@ func (m *Manager) Node(uuid string) *dfs.DataNodeInfo {
 	return nil
 }
 
+// IsUpAndInService reports whether a DataNode is neither dead nor down, and is not leaving service.
+func (m *Manager) IsUpAndInService(uuid string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	n := m.registry.nodes[uuid]
+	return n != nil && n.InService() && !m.cluster.IsDown(&n.Node)
+}
+
 // StorageReports returns the DataNodes of the given report type with their storages.
 func (m *Manager) StorageReports(typ dfs.DataNodeReportType) []dfs.DataNodeStorageReport {
 	m.mu.RLock()

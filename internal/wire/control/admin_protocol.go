@@ -168,41 +168,41 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, ports AdminPorts) {
 		// Restore points.
 		"listRestorePoints": newMethod(hadooprpc.Superuser,
 			func(ctx context.Context, _ *ListRestorePointsRequest) (*ListRestorePointsReply, error) {
-				list, err := nn.ListRestorePoints(callerFrom(ctx))
+				list, err := nn.ListRestorePoints(Caller(ctx))
 				return &ListRestorePointsReply{list, nn.RestorePointBytes()}, err
 			}).AuditedAs("listPoints"),
 		"logFlushedLengths": newMethod(hadooprpc.Superuser,
 			func(ctx context.Context, r *PathRequest) (*FlushedLengthsReply, error) {
-				unknown, err := nn.LogFlushedLengths(ctx, callerFrom(ctx), r.Path)
+				unknown, err := nn.LogFlushedLengths(ctx, Caller(ctx), r.Path)
 				return &FlushedLengthsReply{unknown}, err
 			}),
 		"createRestorePoint": newMethod(hadooprpc.Superuser,
 			withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
-				return nn.CreateRestorePoint(ctx, callerFrom(ctx), r.Name)
+				return nn.CreateRestorePoint(ctx, Caller(ctx), r.Name)
 			})),
 		"deleteRestorePoint": newMethod(hadooprpc.Superuser,
 			withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
-				return nn.DeleteRestorePoint(ctx, callerFrom(ctx), r.Name)
+				return nn.DeleteRestorePoint(ctx, Caller(ctx), r.Name)
 			})),
 		"rollback": newMethod(hadooprpc.Superuser,
 			func(ctx context.Context, r *RollbackRequest) (*RollbackReply, error) {
-				return nn.Rollback(ctx, callerFrom(ctx), r)
+				return nn.Rollback(ctx, Caller(ctx), r)
 			}),
 
 		// Lease recovery.
 		"forceLeaseRecovery": newMethod(hadooprpc.Superuser,
 			func(ctx context.Context, r *PathRequest) (*ForceLeaseRecoveryReply, error) {
-				closed, err := nn.ForceLeaseRecovery(ctx, callerFrom(ctx), r.Path)
+				closed, err := nn.ForceLeaseRecovery(ctx, Caller(ctx), r.Path)
 				return &ForceLeaseRecoveryReply{closed}, err
 			}),
 		"listUnprovenBlocks": newMethod(hadooprpc.Superuser,
 			func(ctx context.Context, r *PathRequest) (*UnprovenBlocksReply, error) {
-				list, err := nn.ListUnprovenBlocks(callerFrom(ctx), r.Path)
+				list, err := nn.ListUnprovenBlocks(Caller(ctx), r.Path)
 				return &UnprovenBlocksReply{list}, err
 			}),
 		"acceptBlockLength": newMethod(hadooprpc.Superuser,
 			func(ctx context.Context, r *AcceptBlockLengthRequest) (*AcceptBlockLengthReply, error) {
-				awaited, err := nn.AcceptBlockLength(ctx, callerFrom(ctx), r)
+				awaited, err := nn.AcceptBlockLength(ctx, Caller(ctx), r)
 				return &AcceptBlockLengthReply{awaited}, err
 			}),
 	})

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 
 	"redoubt/internal/protocol"
@@ -10,8 +11,9 @@ import (
 
 // HandleNameNodeProtocol makes srv serve NameNodeProtocol with nn. Each call runs on a worker
 // goroutine, with a context that is canceled when the connection closes. See also CallerAddr.
+// If nn implements NameCopies, those calls are served too.
 func HandleNameNodeProtocol(srv *hadooprpc.Server, nn NameNode) {
-	srv.Handle(NameNodeProtocol, ProtocolVersion, hadooprpc.Methods{
+	methods := hadooprpc.Methods{
 		"handshake":             newMethod(hadooprpc.DataNodes, nn.Handshake),
 		"register":              newMethod(hadooprpc.DataNodes, nn.Register),
 		"heartbeat":             newMethod(hadooprpc.DataNodes, nn.Heartbeat),
@@ -25,7 +27,11 @@ func HandleNameNodeProtocol(srv *hadooprpc.Server, nn NameNode) {
 		"reportShutdown":        newMethod(hadooprpc.DataNodes, withEmptyReply(nn.ReportShutdown)),
 		"reportQuarantine":      newMethod(hadooprpc.DataNodes, nn.ReportQuarantine),
 		"checkReplicaMove":      newMethod(hadooprpc.DataNodes, withEmptyReply(nn.CheckReplicaMove)),
-	})
+	}
+	if copies, ok := nn.(NameCopies); ok {
+		maps.Copy(methods, newNameCopyMethods(hadooprpc.DataNodes, copies))
+	}
+	srv.Handle(NameNodeProtocol, ProtocolVersion, methods)
 }
 
 // emptyReply is the response of a call without a result.
@@ -54,7 +60,7 @@ func decodeAndRespond(c *hadooprpc.Call, req any, run func(context.Context) (any
 	var body []byte
 	err := admitAndDecodeBody(c.Body, req, func(size int) error { return c.AdmitRequest(req, size) })
 	if err == nil {
-		reply, err = run(context.WithValue(c.Context(), callerKey{}, c.Caller))
+		reply, err = run(context.WithValue(c.Context(), callerKey{}, callOrigin{c.Caller, c.IsFromOtherHost()}))
 	}
 	if err == nil {
 		body, err = encodeBody(reply)
@@ -69,14 +75,27 @@ func decodeAndRespond(c *hadooprpc.Call, req any, run func(context.Context) (any
 
 type callerKey struct{}
 
-// callerFrom returns the RPC's caller, or an empty Caller outside an RPC.
-func callerFrom(ctx context.Context) *protocol.Caller {
-	c, _ := ctx.Value(callerKey{}).(protocol.Caller)
-	return &c
+// callOrigin is the value of callerKey.
+type callOrigin struct {
+	caller   protocol.Caller
+	isRemote bool
+}
+
+// Caller returns the RPC's caller, or an empty Caller outside an RPC.
+func Caller(ctx context.Context) *protocol.Caller {
+	origin, _ := ctx.Value(callerKey{}).(callOrigin)
+	return &origin.caller
+}
+
+// IsCallerRemote reports whether the RPC comes from another host; see
+// hadooprpc.Call.IsFromOtherHost. It returns false outside an RPC.
+func IsCallerRemote(ctx context.Context) bool {
+	origin, _ := ctx.Value(callerKey{}).(callOrigin)
+	return origin.isRemote
 }
 
 // CallerAddr returns the address of the RPC's caller, or the zero Addr outside an RPC.
-func CallerAddr(ctx context.Context) netip.Addr { return callerFrom(ctx).Addr }
+func CallerAddr(ctx context.Context) netip.Addr { return Caller(ctx).Addr }
 
 // CallerUser returns the user name that the RPC's caller presented, or "" outside an RPC.
-func CallerUser(ctx context.Context) string { return callerFrom(ctx).User }
+func CallerUser(ctx context.Context) string { return Caller(ctx).User }

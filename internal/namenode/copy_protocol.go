@@ -1,0 +1,114 @@
+package namenode
+
+import (
+	"context"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
+	"redoubt/internal/namenode/journal"
+	"redoubt/internal/protocol"
+	"redoubt/internal/wire/control"
+)
+
+var _ control.NameCopies = (*NameNode)(nil)
+
+// orderNameCopy returns what a DataNode is to do with its copy of the namespace. isActive is false
+// if the DataNode must treat this NameNode as a standby.
+func (n *NameNode) orderNameCopy(
+	ctx context.Context, req *control.HeartbeatRequest, isActive bool, now time.Time,
+) protocol.NameCopyOrder {
+	if req.Lifeline && !req.NameCopy.CanFollow {
+		return protocol.NameCopyOrder{} // it says nothing about the copy
+	}
+
+	phase := copiesSettled
+	switch {
+	case !isActive || n.CheckServing() != nil:
+		phase = copiesFrozen
+	case n.safeMode.NeedsForceExit(), n.safeMode.IsStartupSafeMode() && n.restarted:
+		phase = copiesStarting
+	case n.safeMode.IsStartupSafeMode():
+		phase = copiesFirstStart
+	}
+
+	var history *protocol.NameCopy
+	if req.NameCopy.HasCopy {
+		history = n.describeHistory()
+	}
+	beat := &copyHeartbeat{
+		uuid:     req.UUID,
+		caller:   control.CallerAddr(ctx),
+		isRemote: control.IsCallerRemote(ctx),
+		report:   req.NameCopy,
+	}
+	return n.copies.recordHeartbeat(beat, history, phase, now)
+}
+
+// describeHistory returns the history of the edit log. It returns nil for a Raft peer, which may
+// have received its namespace without one, and so cannot prove that it has the edits of a copy.
+func (n *NameNode) describeHistory() *protocol.NameCopy {
+	if local, ok := n.journal.(*journal.Journal); ok {
+		return local.DescribeHistory()
+	}
+	return nil
+}
+
+// maxCopyReads limits the followers' calls in progress. Each follower needs two. If the disk
+// hangs, their retries would otherwise pile up until they crowd out the heartbeats.
+const maxCopyReads = 32
+
+// beginCopyRead admits a call that reads the name directory. Unless it fails, the caller must
+// release n.copyReads.
+func (n *NameNode) beginCopyRead(ctx context.Context, follower, method string) (*journal.Journal, error) {
+	local, isStandalone := n.journal.(*journal.Journal)
+	if !isStandalone || n.cfg.Durable.Copies == 0 {
+		return nil, dfs.Errorf(dfs.Permission, "this NameNode offers no copies of its namespace, because %s is 0",
+			CopiesKey)
+	}
+	if !n.copies.isFollowerAt(follower, control.CallerAddr(ctx)) {
+		if err := n.CheckSuperuser(control.Caller(ctx), method); err != nil {
+			return nil, err
+		}
+	}
+
+	if !n.copyReads.TryAcquire(1) {
+		return nil, dfs.Errorf(dfs.Retriable, "%d reads of the name directory are already in progress", maxCopyReads)
+	}
+	fairqueue.StepAside(ctx)
+	return local, nil
+}
+
+// ListNameCopies lists the files of the namespace, for a follower or the superuser.
+func (n *NameNode) ListNameCopies(
+	ctx context.Context, req *control.ListNameCopiesRequest,
+) (*control.ListNameCopiesReply, error) {
+	local, err := n.beginCopyRead(ctx, req.Follower, "listNameCopies")
+	if err != nil {
+		return nil, err
+	}
+	defer n.copyReads.Release(1)
+
+	described, err := local.DescribeFiles()
+	if err != nil {
+		return nil, err
+	}
+	return &control.ListNameCopiesReply{Copies: []protocol.NameCopy{*described}}, nil
+}
+
+// ReadNameFile reads a part of a file that ListNameCopies has listed, for the same callers.
+func (n *NameNode) ReadNameFile(
+	ctx context.Context, req *control.ReadNameFileRequest,
+) (*control.ReadNameFileReply, error) {
+	local, err := n.beginCopyRead(ctx, req.Follower, "readNameFile")
+	if err != nil {
+		return nil, err
+	}
+	defer n.copyReads.Release(1)
+
+	data, err := local.ReadNameFile(ctx, &req.File)
+	if err != nil {
+		return nil, err
+	}
+	return &control.ReadNameFileReply{Data: data}, nil
+}
