@@ -146,6 +146,10 @@ var namespaceKeys = []site.Key{
 	{Name: "dfs.namenode.retrycache.expirytime.millis", ReadBy: nameNode, Kind: site.Duration,
 		Unit: time.Millisecond, Min: 1000, Max: 86_400_000, StructDefault: "600000",
 		Doc: "time within which a retried call is not executed again (ms)"},
+	{Name: "redoubt.namenode.namespace.copies", ReadBy: nameNode, Kind: site.Int, Max: 10,
+		Doc: "number of DataNodes that keep a copy of the namespace for `namenode recover --from`; " +
+			"if unset, 3, but 0 with Kerberos (a copy holds the token keys), in a temporary minicluster " +
+			"and with high availability, which allows no other value"},
 	{Name: "redoubt.namenode.retrycache.capacity", ReadBy: nameNode, Kind: site.Int, Min: 1024,
 		Max: 1 << 26, StructDefault: "262144",
 		Doc: "maximum number of results in the retry cache, about 75 bytes each; " +

@@ -288,6 +288,10 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 		// skips.
 		cfg.NameNode.Durable.FillChunk = -1
 	}
+	hasKerberos := c.cfg.conf != nil && c.cfg.conf.KerberosEnabled()
+	if c.cfg.CopyNamespace && len(c.nameNodes) == 1 && !hasKerberos {
+		cfg.NameNode.Durable.Copies = namenode.DefaultCopies
+	}
 	if nn.httpPort != "" {
 		cfg.HTTP = net.JoinHostPort(c.addrs.bind, nn.httpPort)
 	}

@@ -225,6 +225,9 @@ var Bindings = config.BindReplacePolicy(webHDFSWriteConfig, site.Bindings{
 	"dfs.namenode.retrycache.expirytime.millis": {
 		site.Bind(func(c *namenode.Config) *time.Duration { return &c.Durable.RetryCacheExpiry }),
 	},
+	namenode.CopiesKey: {
+		site.Bind(func(c *namenode.Config) *int { return &c.Durable.Copies }),
+	},
 	"redoubt.namenode.retrycache.capacity": {
 		site.Bind(func(c *namenode.Config) *int { return &c.Durable.RetryCacheCapacity }),
 	},
