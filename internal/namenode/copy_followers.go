@@ -146,7 +146,7 @@ type copyTracker struct {
 	mu        sync.Mutex
 	holders   map[string]*copyHolder // by UUID
 	followers []*copyHolder
-	// protectedAt is the last time at which a follower was complete. It starts anew when the NameNode
+	// protectedAt is the last time at which a copy was complete. It starts anew when the NameNode
 	// becomes able to order copies.
 	protectedAt time.Time
 }
@@ -207,7 +207,7 @@ func (t *copyTracker) recordHeartbeat(
 
 	if phase != copiesSettled {
 		t.protectedAt = now
-	} else if holder.isFollower && holder.completeAt.After(t.protectedAt) {
+	} else if holder.completeAt.After(t.protectedAt) {
 		t.protectedAt = holder.completeAt
 	}
 	return decideCopyOrder(holder, t.followers, t.wanted, phase, now.Add(-t.maxLag))

@@ -3,9 +3,7 @@ package namenode
 import (
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -67,6 +65,7 @@ func (n *NameNode) listProblems(
 	addLeavingProblems(&list, stats, nodes)
 	n.addUnregisteredHostsProblem(&list)
 	n.addSpaceProblems(&list, stats, mayReturn)
+	n.addCopyProblem(&list, nodes)
 
 	if err := n.journal.Stats().CheckpointErr; err != "" {
 		list.Add(health.NameNodeCheckpointFailed, health.Critical, "the last checkpoint failed: "+err,
@@ -233,7 +232,7 @@ func addVolumeProblems(list *health.Problems, node *dfs.DataNodeInfo, report vol
 	}
 	for _, dir := range report.failed {
 		list.AddFailedVolume(health.Warning, dir, "volume "+dir+" of DataNode "+node.TransferAddr()+" has failed",
-			net.JoinHostPort(node.IP, strconv.Itoa(int(node.IPCPort))))
+			ipcAddr(node))
 	}
 }
 

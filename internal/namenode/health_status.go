@@ -41,6 +41,7 @@ func (n *NameNode) ClusterStatus(ctx context.Context) *health.Status {
 		Namespace: health.Namespace{Files: counts.Files, Directories: counts.Directories, Blocks: counts.Blocks},
 		Repair:    n.repairProgress(&stats),
 		Upgrading: n.UpgradeState().InProgress(),
+		Copies:    n.describeCopies(nodes),
 	}
 }
 

@@ -56,6 +56,7 @@ DataNodes:  1 live
 Volumes:    2 in service
 Capacity:   .* free of 32 MB
 Namespace:  0 files, .*, 0 blocks
+Copies:     the namespace has only one copy; copies on DataNodes are off
 Versions:   \Q`+version.String()+`\E \(NameNode, 1 DataNode\)
 Repair:     none needed
 $`, out)

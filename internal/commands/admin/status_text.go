@@ -52,6 +52,8 @@ func printStatus(w io.Writer, status *health.Status) {
 		printRow(w, "Namespace:", formatCount(namespace.Files, "file", "files")+", "+
 			formatCount(namespace.Directories, "directory", "directories")+", "+
 			formatCount(namespace.Blocks, "block", "blocks"))
+		printRows(w, "Copies:", status.Copies.DescribeHeld())
+		printRows(w, "Set aside:", status.Copies.DescribeSetAside())
 		printRow(w, "Versions:", formatVersions(status))
 		printRow(w, "Repair:", formatRepair(&status.Repair))
 	}
@@ -74,6 +76,14 @@ func printRow(w io.Writer, label, text string) {
 		line = strings.TrimPrefix(line+" "+word, " ")
 	}
 	fmt.Fprintf(w, "%-*s%s\n", statusLabelWidth, label, line)
+}
+
+// printRows prints each text on a row of its own, and the label beside the first.
+func printRows(w io.Writer, label string, texts []string) {
+	for _, text := range texts {
+		printRow(w, label, text)
+		label = ""
+	}
 }
 
 // formatIfAny returns ", <n> <what>", or "" if n is 0.

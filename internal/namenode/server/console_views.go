@@ -100,6 +100,8 @@ type overviewPage struct {
 	DigestTx  dfs.TxID
 	Members   []control.Member
 	Start     startupStatus
+	// These describe the DataNodes' copies of the namespace, in the words of fs status.
+	Copies, SetAsideCopies []string
 }
 
 func (s *Server) overviewPageData(*http.Request) (any, error) {
@@ -122,6 +124,8 @@ func (s *Server) overviewPageData(*http.Request) (any, error) {
 	}
 	page.Kerberos = s.console.kerberos
 	page.UpgradeStartedMs = s.nn.UpgradeStartTime()
+	copies := s.nn.NamespaceCopies()
+	page.Copies, page.SetAsideCopies = copies.DescribeHeld(), copies.DescribeSetAside()
 	page.Problems = console.ListProblems(s.nn.Problems(page.Members))
 	return page, nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -133,6 +134,9 @@ var (
 		"Size of the fsimage that the last checkpoint wrote.")
 	descDir = newMetricDesc("name_directory_up",
 		"1 while a name directory is in service, 0 once it has failed.", "dir")
+	descCopyAge = newMetricDesc("namespace_copy_age_seconds",
+		"Upper bound on the age of the copy of the namespace on each live DataNode that has one: "+
+			"0 if it lacks no edit, +Inf if its age is unknown.", "datanode")
 
 	descObjects = newMetricDesc("objects",
 		"Objects in the namespace, by kind: file, directory, block, open_file, lease, snapshot, "+
@@ -190,7 +194,7 @@ var (
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	descs := []*prometheus.Desc{
 		descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descReplayed,
-		descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir,
+		descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descCopyAge,
 		descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descLockHold, descKeyServer,
 		descSafeMode, descWarnings, descHealth,
 		descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descScans, descScanned,
@@ -204,6 +208,21 @@ func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	describeHAMetrics(ch)
 }
 
+// listCopyAges returns the values of descCopyAge by DataNode.
+func listCopyAges(copies health.Copies) map[string]float64 {
+	ages := map[string]float64{}
+	for _, held := range copies.Held {
+		switch {
+		case held.State == health.CopyDown:
+		case held.AgeSeconds < 0:
+			ages[held.DataNode] = math.Inf(1)
+		default:
+			ages[held.DataNode] = float64(held.AgeSeconds)
+		}
+	}
+	return ages
+}
+
 func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
@@ -213,6 +232,9 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 
 	c.collectJournalMetrics(ch, gauge)
+	for dataNode, age := range listCopyAges(c.nn.NamespaceCopies()) {
+		gauge(descCopyAge, age, dataNode)
+	}
 	peers := queryPeerStatuses(c.nn)
 	collectHAMetrics(c.nn, peers, gauge)
 	collectHealthMetrics(c.nn.Problems(peers), gauge)

@@ -50,7 +50,9 @@ export function render(d, route) {
         ['Last checkpoint', j.Checkpoint.TxID ? relativeTime(Date.parse(j.Checkpoint.At), d.NowMs) : 'before startup'],
         j.Checkpoint.TxID && ['Checkpoint transaction ID', formatCount(j.Checkpoint.TxID)],
         j.Checkpoint.TxID && ['Checkpoint size', formatBytes(j.Checkpoint.Bytes)],
-        ...(j.Dirs ?? []).map((dir) => [dir.Alive ? 'Name directory' : 'Failed name directory', safeName(dir.Dir), !dir.Alive && 'bad']))),
+        ...(j.Dirs ?? []).map((dir) => [dir.Alive ? 'Name directory' : 'Failed name directory', safeName(dir.Dir), !dir.Alive && 'bad']),
+        ...(d.Copies ?? []).map((text) => ['Copies', text]),
+        ...(d.SetAsideCopies ?? []).map((text) => ['Set aside', text]))),
       h('section', { class: 'wide' }, h('h2', null, 'Details'), definitionList(
         ['Version', d.Version], ['Cluster ID', h('code', null, d.Cluster.ClusterID)], ['Block pool ID', h('code', null, d.Cluster.PoolID)],
         [`Namespace digest at txid ${formatCount(d.DigestTx)}`, h('code', null, d.Digest)]))),

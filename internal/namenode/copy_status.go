@@ -1,0 +1,136 @@
+package namenode
+
+import (
+	"fmt"
+	"math"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/journal"
+	"redoubt/internal/protocol/health"
+)
+
+// maxTimeWithoutCopy is how long the namespace may lack a current copy before that is a problem.
+const maxTimeWithoutCopy = 5 * time.Minute
+
+// setAsideRetention is how long a DataNode keeps a copy that it has set aside.
+const setAsideRetention = 7 * 24 * time.Hour
+
+// ipcAddr returns the address at which a DataNode serves its copies and administrative calls.
+func ipcAddr(node *dfs.DataNodeInfo) string {
+	return net.JoinHostPort(node.IP, strconv.Itoa(int(node.IPCPort)))
+}
+
+// snapshot returns the holders by UUID, and the last time at which a copy was complete.
+func (t *copyTracker) snapshot() (holders map[string]copyHolder, protectedAt time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	holders = make(map[string]copyHolder, len(t.holders))
+	for uuid, holder := range t.holders {
+		holders[uuid] = *holder
+	}
+	return holders, t.protectedAt
+}
+
+// NamespaceCopies says which DataNodes have a copy of the namespace, and how old each is.
+func (n *NameNode) NamespaceCopies() health.Copies {
+	return n.describeCopies(n.blocks.NodeStates(n.now()))
+}
+
+func (n *NameNode) describeCopies(nodes []blockmanager.NodeState) health.Copies {
+	copies := health.Copies{Wanted: n.copies.wanted, Held: []health.Copy{}, SetAside: []health.SetAsideCopy{}}
+	holders, _ := n.copies.snapshot()
+	history, now := n.describeHistory(), n.now()
+
+	for _, node := range nodes {
+		holder, ok := holders[node.Info.UUID]
+		if !ok {
+			continue
+		}
+
+		for _, aside := range holder.report.SetAside {
+			copies.SetAside = append(copies.SetAside, health.SetAsideCopy{
+				DataNode:  ipcAddr(node.Info),
+				TxID:      int64(aside.TxID),
+				Bytes:     aside.Bytes,
+				EditedAt:  aside.EditedAt,
+				ExpiresAt: aside.SetAsideAt + setAsideRetention.Milliseconds(),
+			})
+		}
+		if !holder.report.HasCopy {
+			continue
+		}
+
+		txid := holder.report.Position.TxID
+		held := health.Copy{DataNode: ipcAddr(node.Info), State: health.CopyCurrent, TxID: int64(txid), AgeSeconds: -1}
+		if holder.isContinued && txid == history.TxID {
+			held.AgeSeconds = 0
+		} else if !holder.completeAt.IsZero() {
+			held.AgeSeconds = max(1, int64(math.Ceil(now.Sub(holder.completeAt).Seconds())))
+		}
+
+		switch {
+		case node.Dead || node.Down:
+			held.State = health.CopyDown
+		case !holder.isContinued:
+			held.State = health.CopyDiverged
+		case held.AgeSeconds != 0 && now.Sub(holder.completeAt) > n.copies.maxLag:
+			held.State = health.CopyBehind
+		}
+		copies.Held = append(copies.Held, held)
+	}
+
+	isCurrent := func(held health.Copy) bool { return held.State == health.CopyCurrent }
+	copies.OnlyOne = n.IsStandalone() && !n.hasSecondNameDir() && !slices.ContainsFunc(copies.Held, isCurrent)
+	return copies
+}
+
+// hasSecondNameDir reports whether both the fsimage and the edit log are in two working directories.
+func (n *NameNode) hasSecondNameDir() bool {
+	states := n.journal.Stats().Dirs
+	countWorking := func(dirs []string) (count int) {
+		for _, dir := range dirs {
+			if slices.ContainsFunc(states, func(s journal.DirStats) bool { return s.Dir == dir && s.Alive }) {
+				count++
+			}
+		}
+		return count
+	}
+
+	editsDirs := n.cfg.Durable.EditsDirs
+	return countWorking(n.cfg.NameDirs) > 1 && (len(editsDirs) == 0 || countWorking(editsDirs) > 1)
+}
+
+// addCopyProblem adds a warning if DataNodes should keep a copy of the namespace, but have not for
+// some time.
+func (n *NameNode) addCopyProblem(list *health.Problems, nodes []blockmanager.NodeState) {
+	holders, protectedAt := n.copies.snapshot()
+	unprotected := n.now().Sub(protectedAt)
+	if n.copies.wanted == 0 || unprotected < maxTimeWithoutCopy {
+		return
+	}
+
+	var failures []string
+	for _, node := range nodes {
+		if err := holders[node.Info.UUID].report.Err; err != "" && !node.Dead {
+			failures = append(failures, ipcAddr(node.Info)+" reports: "+err)
+		}
+	}
+	summary := fmt.Sprintf("no DataNode has had a current copy of the namespace for %v",
+		unprotected.Round(time.Minute))
+	summary = strings.Join(append([]string{summary}, failures[:min(len(failures), maxNamedNodes)]...), "; ")
+
+	remedy := "Start a DataNode, or read the logs of those that run. " +
+		"Hadoop's DataNodes and those of Redoubt 0.7.0 or older keep no copy. "
+	if len(failures) > 0 {
+		remedy = "Fix the cause, such as a full volume. The DataNodes try again every minute. "
+	}
+	list.Add(health.NameNodeNoCopy, health.Warning, summary,
+		remedy+"To do without copies, set "+CopiesKey+" to 0, and restart the NameNode.")
+}

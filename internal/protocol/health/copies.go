@@ -1,0 +1,122 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Copies describes the copies of the namespace that DataNodes keep. A NameNode of release 0.7.0
+// sends the zero value.
+type Copies struct {
+	Wanted int `json:"wanted"` // 0 if DataNodes are to keep none
+	// OnlyOne is set if the loss of one directory would lose the namespace: there is no second name
+	// directory, no other NameNode, and no current copy on a DataNode.
+	OnlyOne  bool           `json:"onlyOne"`
+	Held     []Copy         `json:"held"` // sorted by DataNode
+	SetAside []SetAsideCopy `json:"setAside"`
+}
+
+// The states of a Copy.
+const (
+	CopyCurrent  = "current"  // it lacks at most the edits of the last few heartbeats
+	CopyBehind   = "behind"   // it lacks more
+	CopyDiverged = "diverged" // it has edits that the NameNode lacks, or cannot prove to have
+	CopyDown     = "down"     // its DataNode is down or dead
+)
+
+// Copy is a DataNode's copy of the namespace, as of that DataNode's last heartbeat.
+type Copy struct {
+	DataNode string `json:"dataNode"` // the IPC address, as "namenode recover --from" takes it
+	State    string `json:"state"`
+	TxID     int64  `json:"txid"` // the last transaction
+	// AgeSeconds is an upper bound on the age of the oldest edit that the copy lacks. It is 0 if the
+	// copy lacks none, and -1 if the NameNode knows no bound.
+	AgeSeconds int64 `json:"ageSeconds"`
+}
+
+// SetAsideCopy is a copy that a DataNode no longer updates, because it has another history or is
+// unreadable.
+type SetAsideCopy struct {
+	DataNode string `json:"dataNode"` // as in Copy
+	TxID     int64  `json:"txid"`     // 0 if the copy is unreadable
+	Bytes    int64  `json:"bytes"`
+	EditedAt int64  `json:"editedAt"` // of the last transaction, in Unix ms, or 0 if unknown
+	// ExpiresAt is when the DataNode deletes the copy, in Unix ms. It waits longer while the
+	// namespace lacks its current copies.
+	ExpiresAt int64 `json:"expiresAt"`
+}
+
+// maxDescribedSetAside is the number of copies that DescribeSetAside lists.
+const maxDescribedSetAside = 10
+
+// DescribeHeld returns a phrase that says who has a copy and how old it is, and another if the
+// namespace has only one copy. It returns nothing if neither applies.
+func (c *Copies) DescribeHeld() (phrases []string) {
+	switch {
+	case c.OnlyOne && c.Wanted == 0:
+		phrases = append(phrases, "the namespace has only one copy; copies on DataNodes are off")
+	case c.OnlyOne:
+		phrases = append(phrases, "the namespace has only one copy; no DataNode has a current one")
+	case c.Wanted > 0 && len(c.Held) == 0:
+		phrases = append(phrases, "no DataNode has a copy of the namespace")
+	}
+
+	// Neighbors of the same age share its description.
+	var holders []string
+	for i, held := range c.Held {
+		holder, age := held.DataNode, held.describeAge()
+		if i+1 == len(c.Held) || c.Held[i+1].describeAge() != age {
+			holder += " (" + age + ")"
+		}
+		holders = append(holders, holder)
+	}
+	if len(holders) > 0 {
+		phrases = append(phrases, "namespace on "+strings.Join(holders, ", "))
+	}
+	return phrases
+}
+
+func (c *Copy) describeAge() string {
+	age := fmt.Sprintf("at most %v old", time.Duration(c.AgeSeconds)*time.Second)
+	switch {
+	case c.State == CopyDiverged:
+		return fmt.Sprintf("another history, up to transaction %d", c.TxID)
+	case c.AgeSeconds < 0:
+		age = fmt.Sprintf("up to transaction %d", c.TxID)
+	case c.AgeSeconds == 0:
+		age = "current"
+	}
+
+	if c.State == CopyDown {
+		return "down; " + age
+	}
+	return age
+}
+
+// DescribeSetAside returns a phrase for each of the first copies that are set aside, and one that
+// says how to restore them.
+func (c *Copies) DescribeSetAside() (phrases []string) {
+	formatTime := func(millis int64) string { return time.UnixMilli(millis).UTC().Format("2006-01-02 15:04 MST") }
+	for i, aside := range c.SetAside {
+		if i == maxDescribedSetAside {
+			phrases = append(phrases, fmt.Sprintf("%d more", len(c.SetAside)-i))
+			break
+		}
+
+		what := fmt.Sprintf("a namespace up to transaction %d", aside.TxID)
+		if aside.TxID == 0 {
+			what = "an unreadable namespace"
+		} else if aside.EditedAt != 0 {
+			what += " of " + formatTime(aside.EditedAt)
+		}
+		phrases = append(phrases,
+			fmt.Sprintf("%s keeps %s until %s", aside.DataNode, what, formatTime(aside.ExpiresAt)))
+	}
+
+	if len(phrases) > 0 {
+		phrases = append(phrases,
+			"to return to one, stop the NameNode and run namenode recover --from "+c.SetAside[0].DataNode)
+	}
+	return phrases
+}
