@@ -59,6 +59,10 @@ type RecoveryChoice struct {
 	plan  *recoveryPlan
 }
 
+// ReopenedBlocksAdvice completes the description of a repair that may lose transactions.
+const ReopenedBlocksAdvice = "blocks that were appended to or truncated later " +
+	"can be read only with fs -get -ignoreCrc"
+
 // Inspect reads every file in the name directories and reports what it finds; editsDirs is
 // Options.EditsDirs. It modifies nothing and takes no lock, so the directories should not be in
 // use.
@@ -221,6 +225,9 @@ func (p *recoveryPlan) describeRepair() RecoveryChoice {
 	if p.last < hist.lastDurable {
 		loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones",
 			p.last+1, hist.lastDurable)
+	}
+	if !p.isLossless() {
+		loses += "; " + ReopenedBlocksAdvice
 	}
 	actions = append(actions, "quarantine "+quarantined)
 

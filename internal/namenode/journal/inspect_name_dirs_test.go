@@ -73,6 +73,7 @@ func TestRecoverKeepsReadablePrefixOfCorruptLog(t *testing.T) {
 		require.Len(t, rep.Choices, 1)
 		require.Equal(t, "keep-11", rep.Choices[0].ID)
 		require.Contains(t, rep.Choices[0].Loses, "transactions 12 to 13")
+		require.Contains(t, rep.Choices[0].Loses, ReopenedBlocksAdvice)
 		require.NoError(t, applyRepair(mem, dirs, "keep-11"))
 		m := newListMachine()
 		j := mustOpen(t, testOptions(mem, m, dirs...))
