@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"math"
 	"strings"
 	"sync"
 
@@ -386,6 +388,9 @@ func (c *copier) copyFile(ctx context.Context, src, target *pathItem) (err error
 	if src.stat.Length > 0 && src.stat.Length <= client.MaxSmallFile {
 		copyData = c.copySmallFile
 	}
+	if c.skipVerify && target.stat == nil {
+		copyData = c.copyReadablePrefix
+	}
 	if err := copyData(ctx, in, target); err != nil || target.isSpecial() {
 		return err
 	}
@@ -431,6 +436,22 @@ const tempSuffix = "._COPYING_"
 // copyStream writes all data from a reader to the target file.
 func (c *copier) copyStream(ctx context.Context, in io.Reader, target *pathItem) error {
 	return c.writeViaTempFile(ctx, target, func(out io.Writer) error { return c.sh.copyBytes(ctx, out, in) })
+}
+
+// copyReadablePrefix is like copyStream, but keeps the bytes ahead of an unavailable one, as in a
+// block that a lost edit has truncated. It still returns an error then.
+func (c *copier) copyReadablePrefix(ctx context.Context, in io.Reader, target *pathItem) error {
+	var incomplete error
+	err := c.writeViaTempFile(ctx, target, func(out io.Writer) error {
+		counted := &io.LimitedReader{R: in, N: math.MaxInt64}
+		err := c.sh.copyBytes(ctx, out, counted)
+		if copied := math.MaxInt64 - counted.N; copied > 0 && dfs.Is(err, dfs.Unavailable) {
+			incomplete = fmt.Errorf("%s has only the first %d bytes: %v", target, copied, err)
+			return nil
+		}
+		return err
+	})
+	return cmp.Or(err, incomplete)
 }
 
 // writeViaTempFile writes a file under a temporary name and then renames it, so that an existing
