@@ -12,6 +12,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/datasasl"
 	"redoubt/internal/throttle"
 	"redoubt/internal/wire/datatransfer"
@@ -129,6 +130,12 @@ func (dn *DataNode) openOrReconstructBlock(req *datatransfer.ReadRequest) (block
 			req.Offset, req.Length, req.Block.Block)
 	}
 
+	if req.Block.GenStamp&protocol.NewerVersionFlag != 0 {
+		if err := dn.redirectToNewerVersion(req); err != nil {
+			return nil, err
+		}
+	}
+
 	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Visible)
 	defer cancel()
 	acceptsCorrupt := req.NoChecksums && req.Client == datatransfer.UnverifiedClient
@@ -154,6 +161,28 @@ func (dn *DataNode) openOrReconstructBlock(req *datatransfer.ReadRequest) (block
 		return nil, degradedErr
 	}
 	return degraded, nil
+}
+
+// redirectToNewerVersion turns a request with protocol.NewerVersionFlag into an ordinary one for as
+// much of its range as the replica has. The checksums would match even if the bytes have changed, so
+// it refuses a reader that relies on them.
+func (dn *DataNode) redirectToNewerVersion(req *datatransfer.ReadRequest) error {
+	req.Block.GenStamp &^= protocol.NewerVersionFlag
+	if !req.NoChecksums {
+		return dfs.Errorf(dfs.Unavailable, "only a newer version of %s exists, because the edits that "+
+			"changed it are lost; -get -ignoreCrc reads it", req.Block.ID)
+	}
+
+	replica, err := dn.state.store.Lookup(req.Block.ID)
+	if err != nil {
+		return err
+	}
+	if req.Offset >= replica.Block.Length {
+		return dfs.Errorf(dfs.Unavailable, "%s was truncated to %d bytes by an edit that is lost",
+			req.Block.ID, replica.Block.Length)
+	}
+	req.Length = min(req.Length, replica.Block.Length-req.Offset)
+	return nil
 }
 
 // degradedReadTimeout limits how long a read of a lost block may wait for reconstruction to start.

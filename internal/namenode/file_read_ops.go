@@ -310,7 +310,11 @@ func (r *request) locateBlocksLocked(
 	located.LastComplete = last.State == protocol.BlockCompleted || last.State == protocol.BlockUnderRecovery ||
 		file.ID.InSnapshot()
 	lastLength := last.Length
-	if !located.LastComplete {
+	if newer := r.n.listOnlyNewerReplicasLocked(last); len(newer) > 0 && !located.LastComplete {
+		// No DataNode would tell the length of a newer version. It exceeds the logged one, unless the
+		// block was truncated, which the reader must then notice.
+		lastLength, located.LastComplete = max(last.Length, newer[0].Length), true
+	} else if !located.LastComplete {
 		lastLength, located.LastComplete = r.n.proveLengthWithoutWitnessLocked(last)
 	} else if last.State == protocol.BlockUnderConstruction { // in a snapshot
 		lastLength, _ = r.n.proveLengthWithoutWitnessLocked(last)
@@ -385,6 +389,11 @@ func (n *NameNode) chooseMembersToAskLocked(located *dfs.LocatedBlock, last op.B
 			located.Locs = append(located.Locs, member)
 		}
 	}
+	for _, newer := range n.blocks.ListNewerReplicas(last.Block) {
+		located.Locs = slices.DeleteFunc(located.Locs, func(l dfs.ReplicaLoc) bool {
+			return l.Node.UUID == newer.Node.UUID && newer.GenStamp != last.GenStamp
+		})
+	}
 
 	if evidence := n.leases.collectEvidenceLocked(last); evidence.SeemsUnwritten() {
 		located.Locs = slices.DeleteFunc(located.Locs, func(l dfs.ReplicaLoc) bool {
@@ -444,6 +453,14 @@ func (r *request) locateBlockLocked(arena *locationArena, b op.BlockInfo) dfs.Lo
 		first := len(arena.locs)
 		arena.locs, located.Corrupt = r.n.blocks.LocateReplicas(arena.locs, b.ID, r.c.Addr)
 		located.Locs = slices.Clip(arena.locs[first:])
+		if located.Corrupt || len(located.Locs) == 0 {
+			offerNewerReplicas(&located, r.n.blocks.ListNewerReplicas(b.Block))
+		}
+		return located
+	}
+
+	if newer := r.n.listOnlyNewerReplicasLocked(b); len(newer) > 0 {
+		offerNewerReplicas(&located, newer)
 		return located
 	}
 
@@ -452,6 +469,39 @@ func (r *request) locateBlockLocked(arena *locationArena, b op.BlockInfo) dfs.Lo
 		located.Locs, _ = r.n.blocks.LocateReplicas(nil, b.ID, r.c.Addr)
 	}
 	return located
+}
+
+// listOnlyNewerReplicasLocked returns the newer versions of an incomplete block, if no member of its
+// pipeline has the version in the edit log.
+func (n *NameNode) listOnlyNewerReplicasLocked(b op.BlockInfo) []protocol.NewerReplica {
+	if b.State == protocol.BlockCompleted || b.EC != nil {
+		return nil
+	}
+
+	newer := n.blocks.ListNewerReplicas(b.Block)
+	if len(newer) == 0 || newer[0].GenStamp == b.GenStamp || len(n.leases.collectEvidenceLocked(b).Replicas) > 0 {
+		return nil
+	}
+	return newer
+}
+
+// offerNewerReplicas makes the newer versions of a block that has no healthy replica available to
+// readers that decline checksums.
+func offerNewerReplicas(located *dfs.LocatedBlock, newer []protocol.NewerReplica) {
+	if len(newer) == 0 {
+		return
+	}
+	// Without a new generation stamp, no byte has changed. Anyone may read such a corrupt replica.
+	if located.Corrupt && newer[0].GenStamp == located.GenStamp {
+		return
+	}
+
+	located.GenStamp |= protocol.NewerVersionFlag
+	located.Corrupt = true
+	located.Locs = nil
+	for _, replica := range newer {
+		located.Locs = append(located.Locs, replica.ReplicaLoc)
+	}
 }
 
 // ContentSummary returns the usage totals of a subtree. It releases the lock periodically, so that

@@ -211,6 +211,9 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) pr
 	if health.Misplaced == "" {
 		health.Misplaced = v.describeRackMisreplication(&health)
 	}
+	if health.IsLost() {
+		health.Newer = v.blocks.ListNewerReplicas(b.Block)
+	}
 	return health
 }
 

@@ -60,6 +60,7 @@ func (n *NameNode) listProblems(
 	mayReturn := n.mayReplicasReturn(stats, nodes)
 	addBlockProblems(&list, stats, n.blocks.RepairCounts(), mayReturn)
 	n.addOpenFileProblems(&list)
+	n.addNewerVersionAdvice(list, stats)
 	list = append(list, n.listWarnings(stats, nodes)...)
 	addDataNodeProblems(&list, stats, nodes)
 	addLeavingProblems(&list, stats, nodes)
@@ -72,6 +73,25 @@ func (n *NameNode) listProblems(
 			"Until one succeeds, the edit log grows, and startup takes longer. Fix the cause. "+writeCheckpoint)
 	}
 	return list
+}
+
+// addNewerVersionAdvice extends the remedies for unreadable files if edits have been lost. Their
+// blocks may then be on running DataNodes, and no waiting brings them back.
+func (n *NameNode) addNewerVersionAdvice(list health.Problems, stats *blockmanager.Stats) {
+	n.nsMu.RLock()
+	hasLostEdits := n.fence.HasLostEditsLocked() || stats.Blocks.Future > 0
+	n.nsMu.RUnlock()
+	if !hasLostEdits {
+		return
+	}
+
+	unreadable := []health.Code{health.BlocksMissing, health.BlocksAtRisk, health.BlocksRecoveryWaiting}
+	for i := range list {
+		if slices.Contains(unreadable, list[i].Code) {
+			list[i].Remedy = "Edits have been lost, so DataNodes may have only a newer version of a block. " +
+				"If fs fsck / names such files, save them with fs -get -ignoreCrc. " + list[i].Remedy
+		}
+	}
 }
 
 // writeCheckpoint is the end of the remedies that take effect at the next checkpoint.

@@ -69,7 +69,23 @@ type BlockHealth struct {
 	// MayHaveData is set for a block under construction if a DataNode that does not respond may
 	// have flushed bytes of it.
 	MayHaveData bool
+	// Newer lists the newer versions of a lost block, the oldest first.
+	Newer []NewerReplica
 }
+
+// NewerReplica is a replica that was appended to, truncated or recovered after the last edit that
+// the NameNode has of its block.
+type NewerReplica struct {
+	dfs.ReplicaLoc
+	GenStamp dfs.GenStamp
+	Length   int64 // in bytes, as last reported
+}
+
+// NewerVersionFlag is set in the generation stamp of a located block whose locations hold a
+// NewerReplica. No replica has so high a stamp, so every kind of DataNode refuses every operation
+// on the block. The exception is a read without checksums from Redoubt's DataNode. Clients only
+// pass the stamp on, so Hadoop's -ignoreCrc works too.
+const NewerVersionFlag dfs.GenStamp = 1 << 62
 
 // CountReplicas returns the number of replicas in any of the given conditions.
 func (b *BlockHealth) CountReplicas(conditions ...ReplicaCondition) (n int) {

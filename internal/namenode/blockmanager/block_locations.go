@@ -178,6 +178,9 @@ func (m *Manager) appendReconstructingDataNode(
 	}
 
 	s := m.registry.storageOf(volume)
+	if m.hasForeignReplica(s.node, id) {
+		return dst // it would serve that replica instead
+	}
 	for _, l := range dst[from:] {
 		if l.Node == s.node.info {
 			return dst

@@ -409,7 +409,7 @@ func (m *Manager) processMismatchedReplica(
 	s *storage, b dfs.Block, state dfs.ReplicaState,
 	record *blockRecord, meta protocol.BlockMeta, kind reportKind,
 ) {
-	bad := corruptReplica{storage: s, genStamp: b.GenStamp, stale: true}
+	bad := corruptReplica{storage: s, genStamp: b.GenStamp, length: b.Length, stale: true}
 	slot := m.replicas.findReplicaSlot(record, s.num)
 	isKnownHealthy := slot != nil && *slot&slotCorrupt == 0
 	isOlder := b.GenStamp < meta.GenStamp

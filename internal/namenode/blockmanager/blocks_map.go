@@ -125,7 +125,8 @@ func (rs *blocksMap) freeBlockRecordIfEmpty(id dfs.BlockID) {
 type corruptReplica struct {
 	storage  *storage
 	genStamp dfs.GenStamp
-	stale    bool // the replica has the wrong generation stamp or length; its data may be intact
+	length   int64 // as last reported; set only for a stale replica
+	stale    bool  // the replica has the wrong generation stamp or length; its data may be intact
 	// refuted is set if the replica's data disagrees with its group's parity, even if its checksums
 	// match.
 	refuted bool

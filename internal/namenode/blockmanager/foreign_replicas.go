@@ -10,7 +10,7 @@ import (
 // foreignReplicas tracks replicas whose block ID or generation stamp this namespace never issued,
 // which HDFS calls blocks in the future. Either the end of the edit log was lost, or another
 // NameNode ran on a copy of the name directory. They may hold valuable data, so they are counted
-// and reported, but never read or deleted.
+// and reported, but never copied or deleted. They are read only as described in newer_replicas.go.
 type foreignReplicas struct {
 	// byStorage holds the replicas with never-issued IDs by storage, because each full block report
 	// replaces one storage's set.

@@ -201,6 +201,13 @@ func (m *Manager) addMemberToEvidence(evidence *RecoveryEvidence, open *openBloc
 		return
 	}
 
+	// A recovery would give a foreign replica a valid generation stamp. Without the member, it could
+	// take the block for empty.
+	if m.hasForeignReplica(n, open.id) {
+		await(true)
+		return
+	}
+
 	// The DataNode may have put the replica on another volume, or may not have reported it yet.
 	var newest openReplica
 	for _, other := range open.replicas {

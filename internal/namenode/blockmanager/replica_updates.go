@@ -123,6 +123,7 @@ func (m *Manager) addCorruptReplica(id dfs.BlockID, record *blockRecord, bad cor
 			if known.storage == bad.storage {
 				// The invalidate command must use the reported generation stamp.
 				m.replicas.corrupt[id][i].genStamp = bad.genStamp
+				m.replicas.corrupt[id][i].length = bad.length
 				m.replicas.corrupt[id][i].refuted = known.refuted || bad.refuted
 				m.replicas.corrupt[id][i].replaced = false
 			}

@@ -637,7 +637,7 @@ func (m *Manager) expireUnreportedReplicas(id dfs.BlockID) {
 	m.removeOpenBlock(id, record)
 	for _, replica := range open.replicas {
 		if replica.reported && !replica.storage.Lost { // a reported replica that was never finalized is stale
-			bad := corruptReplica{storage: replica.storage, genStamp: replica.genStamp, stale: true}
+			bad := corruptReplica{storage: replica.storage, genStamp: replica.genStamp, length: replica.length, stale: true}
 			m.addCorruptReplica(id, record, bad)
 		}
 	}

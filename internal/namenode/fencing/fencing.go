@@ -386,7 +386,7 @@ func (f *Fence) SkipForeignReplicaIDs(ctx context.Context) {
 	f.mu.Unlock()
 	if shouldWarn {
 		f.Log.Warn("DataNodes hold foreign replicas, from another history of this cluster; "+
-			"they are kept, and never read or deleted",
+			"they are kept, and never copied or deleted",
 			"replicas", replicas, "bytes", bytes, "max_block_id", block, "max_gen_stamp", stamp)
 	}
 
@@ -572,7 +572,7 @@ func (f *Fence) DivergenceWarnings() (warnings []string) {
 	if replicas, bytes, _, _ := f.Blocks.ForeignReplicaStats(); replicas > 0 {
 		warnings = append(warnings, fmt.Sprintf(
 			"%d replicas (%d bytes) have ids or generation stamps that this edit log has never assigned; "+
-				"they are kept, and never read or deleted",
+				"they are kept, and never copied or deleted",
 			replicas, bytes))
 	}
 

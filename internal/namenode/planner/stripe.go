@@ -26,7 +26,7 @@ const (
 	Pending     // being created by a transfer or reconstruction
 	Awaited     // written by the block's pipeline, but not yet reported as finalized
 	Unfinished  // not finalized, and not expected to become live
-	Foreign     // has a generation stamp that this namespace never issued; never read or deleted
+	Foreign     // has a generation stamp that this namespace never issued; never copied or deleted
 	Gone        // on a failed volume or a dead DataNode
 
 	numStates

@@ -3,6 +3,7 @@ package fsck
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"redoubt/dfs"
@@ -19,7 +20,8 @@ func (c *checker) checkTree(ctx context.Context) error {
 	var toDelete, snapshotDirs []string
 	err := c.cfg.Source.FsckTree(ctx, &c.caller, c.path, func(file *protocol.FileHealth) error {
 		c.checkFileOrDir(file)
-		if c.opts.remove && !file.Open && file.Type == dfs.TypeFile && hasLostBlocks(file) {
+		isLost := file.Type == dfs.TypeFile && hasLostBlocks(file) && !hasNewerVersion(file)
+		if c.opts.remove && !file.Open && isLost {
 			toDelete = append(toDelete, file.Path)
 		}
 		if c.opts.snapshots && file.Flags&dfs.FlagSnapshotEnabled != 0 {
@@ -80,6 +82,7 @@ func (c *checker) checkFileOrDir(file *protocol.FileHealth) {
 	}
 	c.reportWritePipeline(file)
 	c.reportUnavailableBlocks(file)
+	c.reportNewerVersions(file)
 
 	// Like HDFS, skip open files without -openforwrite, unless they have lost blocks.
 	if file.Open && !c.opts.openForWrite && !hasLostBlocks(file) {
@@ -149,6 +152,26 @@ func (c *checker) reportUnavailableBlocks(file *protocol.FileHealth) {
 		c.printWarning("%s: UNAVAILABLE: %s can't be read until DataNodes that are down return.\n",
 			file.Path, formatCount(count, "block"))
 	}
+}
+
+// reportNewerVersions reports the lost blocks that can still be read in a newer version.
+func (c *checker) reportNewerVersions(file *protocol.FileHealth) {
+	for i := range file.Blocks {
+		block := &file.Blocks[i]
+		if len(block.Newer) == 0 {
+			continue
+		}
+
+		newer := &block.Newer[0]
+		c.printWarning("%s: DataNode %s has a newer version of %s, with %d bytes instead of %d, "+
+			"because the edits that changed it are lost. -delete spares the file. "+
+			"To save what there is, run: fs -get -ignoreCrc %s\n",
+			file.Path, newer.Node.TransferAddr(), block.ID, newer.Length, block.Length, shellquote.Quote(file.Path))
+	}
+}
+
+func hasNewerVersion(file *protocol.FileHealth) bool {
+	return slices.ContainsFunc(file.Blocks, func(b protocol.BlockHealth) bool { return len(b.Newer) > 0 })
 }
 
 // reportWritePipeline reports an open file that has too few replicas, and a lease recovery that is
