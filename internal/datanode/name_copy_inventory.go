@@ -155,7 +155,7 @@ func (f *follower) expireCopiesIfAllowed(order receivedOrder) {
 	for _, c := range slices.Clone(f.copies) {
 		var err error
 		switch {
-		case c.isSetAside() && time.Since(time.UnixMilli(c.dir.SetAsideAt())) >= setAsideLifetime:
+		case c.hasExpired():
 			err = f.remove(c, "it was set aside more than seven days ago")
 		case !c.isSetAside() && c.described == nil && order.Action != protocol.NameCopyFollow:
 			err = f.remove(c, "it is unfinished")

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"redoubt/blockstore"
@@ -169,6 +170,11 @@ func (c *localCopy) id() string { return formatNameCopyID(c.volume.Name(), c.dir
 
 func (c *localCopy) isSetAside() bool { return c.dir.SetAsideAt() != 0 }
 
+// hasExpired reports whether c was set aside long enough ago. Only the time of day survives restarts.
+func (c *localCopy) hasExpired() bool {
+	return c.isSetAside() && time.Now().After(time.UnixMilli(c.dir.SetAsideAt()).Add(setAsideLifetime))
+}
+
 // isNewerThan reports whether c is finished, and ends later than other, which may be nil.
 func (c *localCopy) isNewerThan(other *localCopy) bool {
 	if c.described == nil || other == nil {
@@ -199,5 +205,6 @@ func (c *localCopy) checkSpace(bytes int64) error {
 // isDiskError reports whether an error of a copy speaks against its volume.
 func isDiskError(err error) bool {
 	_, isPathError := errors.AsType[*fs.PathError](err)
-	return isPathError || errors.Is(err, vfs.ErrStalled) || dfs.Is(err, dfs.NoSpace)
+	_, isErrno := errors.AsType[syscall.Errno](err)
+	return isPathError || isErrno || errors.Is(err, vfs.ErrStalled) || dfs.Is(err, dfs.NoSpace)
 }
