@@ -45,17 +45,24 @@ func countBlocks(fsys vfs.FS, dir string, total *int) error {
 }
 
 // ClusterMismatchHint returns advice for an operator whose volumes belong to a different cluster
-// than the NameNode. It says how many blocks the volumes hold and how to proceed.
-func ClusterMismatchHint(volumes []string, blocks int) string {
+// than the NameNode. It says how many blocks the volumes hold and how to proceed. restore is the
+// result of Store.AdviseRestore.
+func ClusterMismatchHint(volumes []string, blocks int, restore string) string {
 	dirs, remove := strings.Join(volumes, ", "), strings.Join(volumes, "/current ")+"/current"
-	if blocks == 0 {
+	if blocks == 0 && restore == "" {
 		return fmt.Sprintf("\n%s: it holds no blocks. Remove %s and restart the DataNode", dirs, remove)
 	}
-	return fmt.Sprintf("\nThe NameNode has probably been reformatted. "+
+
+	hint := fmt.Sprintf("\nThe NameNode has probably been reformatted. "+
 		"%d blocks of the old cluster's files are in %s.\n"+
-		"  To recover these files, start the NameNode with its old directory (dfs.namenode.name.dir).\n"+
-		"  To discard them, remove %s and restart the DataNode",
-		blocks, dirs, remove)
+		"  To recover these files, start the NameNode with its old directory (dfs.namenode.name.dir).\n",
+		blocks, dirs)
+	if restore == "" {
+		return hint + fmt.Sprintf("  To discard them, remove %s and restart the DataNode", remove)
+	}
+	return hint + fmt.Sprintf("  %s.\n"+
+		"  To discard the files, and what may be the only copy of their namespace, "+
+		"remove %s and restart the DataNode", restore, remove)
 }
 
 // clusterMismatchError returns the error for a volume whose cluster ID differs from the NameNode's.
@@ -72,5 +79,6 @@ func (v *volume) clusterMismatchError(volumeID, nameNodeID string) error {
 	if err != nil {
 		return err
 	}
-	return volumeIdentityErrorf("%s.%s", mismatch, ClusterMismatchHint([]string{v.name}, blocks))
+	hint := ClusterMismatchHint([]string{v.name}, blocks, v.adviseRestoreOfCluster(volumeID))
+	return volumeIdentityErrorf("%s.%s", mismatch, hint)
 }

@@ -28,8 +28,8 @@ func (s *Store) ListUnusedPools() ([]string, error) {
 }
 
 // DeleteUnusedPool removes a block pool from the healthy volumes. It refuses to remove the pool
-// that the store serves and, unless force is set, a pool that has blocks. An unknown pool is not an
-// error.
+// that the store serves and, unless force is set, a pool that has blocks or a copy of its
+// namespace. An unknown pool is not an error.
 func (s *Store) DeleteUnusedPool(pool string, force bool) error {
 	if pool == s.cfg.Cluster.PoolID {
 		return dfs.Errorf(dfs.Other,
@@ -40,7 +40,7 @@ func (s *Store) DeleteUnusedPool(pool string, force bool) error {
 	defer s.reconfigMu.Unlock()
 
 	var holders []*volume
-	blocks := 0
+	blocks, hasNameCopy := 0, false
 	for _, vol := range s.configuredVolumes() {
 		if vol.failureCause() != nil {
 			continue
@@ -49,10 +49,19 @@ func (s *Store) DeleteUnusedPool(pool string, force bool) error {
 		if err == nil && slices.Contains(pools, pool) {
 			holders = append(holders, vol)
 			err = countBlocks(vol.fs, blockPoolDir(vol.dir, pool), &blocks)
+			if err == nil && !hasNameCopy {
+				hasNameCopy, err = vol.hasNameCopy(pool)
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("blockstore: %s: %w", vol.name, err)
 		}
+	}
+
+	if hasNameCopy && !force {
+		return dfs.Errorf(dfs.Other, "The block pool %s has %d blocks, and what may be the only copy of its "+
+			"namespace. %s. To destroy the blocks and the copy, add the argument force.",
+			pool, blocks, s.AdviseRestore(pool))
 	}
 	if blocks > 0 && !force {
 		return dfs.Errorf(dfs.Other,

@@ -46,7 +46,8 @@ type volume struct {
 	usedByHadoop bool
 	wal          *wal
 
-	onVersionRecreated func(volume, file string) // the store's Config.OnVersionRecreated
+	onVersionRecreated     func(volume, file string)     // the store's Config.OnVersionRecreated
+	adviseRestoreOfCluster func(clusterID string) string // see the store's method
 
 	reservation   Reservation
 	parityReserve *atomic.Int64 // the store's

@@ -28,6 +28,7 @@ import (
 //	current/<pool>/current/scrub      the cursor of the scrub, see scrub.go
 //	current/<pool>/current/wal_<salt> a segment of the write-ahead log, see wal.go
 //	current/<pool>/tmp/               temporary replicas, removed at startup
+//	current/<pool>/namespace*/        copies of the namespace, see guest_volume.go
 const (
 	lockFile      = "in_use.lock"
 	versionFile   = "VERSION"

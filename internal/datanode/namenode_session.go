@@ -263,9 +263,13 @@ func (s *session) checkSameCluster(theirs dfs.ClusterInfo) error {
 			s.addr, theirs.ClusterID, mine.ClusterID, s.dn.clusterMismatchAdvice())
 	}
 	if theirs.PoolID != mine.PoolID {
+		restore := s.dn.state.store.AdviseRestore(mine.PoolID)
+		if restore != "" {
+			restore = ". " + restore
+		}
 		return dfs.Errorf(dfs.IncorrectVersion, "NameNode %s has the block pool %s, but this DataNode "+
 			"serves %s. If the NameNode has been formatted again, restart the DataNode: it adds the "+
-			"new pool, and keeps the old one's blocks", s.addr, theirs.PoolID, mine.PoolID)
+			"new pool, and keeps the old one's blocks%s", s.addr, theirs.PoolID, mine.PoolID, restore)
 	}
 	return nil
 }

@@ -158,6 +158,7 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 		FS:                     dn.cfg.FS,
 		Volumes:                append(volumes, arrays...),
 		Cluster:                cluster,
+		RPCAddress:             dn.formatRPCAddress(),
 		Reserved:               dn.cfg.Reserved,
 		Reserve:                dn.cfg.Reserve,
 		FailedVolumesTolerated: dn.cfg.FailedVolumesTolerated,

@@ -34,8 +34,13 @@ func (dn *DataNode) warnOfUnusedPools() {
 		dn.cfg.Log.Warn("cannot list the block pools", "err", err)
 	}
 	for _, pool := range pools {
-		dn.cfg.Log.Warn("the volumes also hold a block pool from an earlier format of the NameNode; "+
-			"if its files are not needed, free the space", "pool", pool, "command",
+		advice := "if its files are not needed, free the space"
+		if restore := dn.state.store.AdviseRestore(pool); restore != "" {
+			advice = "it has what may be the only copy of its namespace. " + restore +
+				". If neither the copy nor the files are needed, free the space"
+		}
+		dn.cfg.Log.Warn("the volumes also hold a block pool from an earlier format of the NameNode; "+advice,
+			"pool", pool, "command",
 			fmt.Sprintf("fs dfsadmin -deleteBlockPool %s %s force",
 				shellquote.Quote(dn.formatRPCAddress()), shellquote.Quote(pool)))
 	}
@@ -62,7 +67,7 @@ func (dn *DataNode) clusterMismatchAdvice() string {
 		dirs = append(dirs, v.Dir)
 		blocks += v.Replicas
 	}
-	return blockstore.ClusterMismatchHint(dirs, blocks)
+	return blockstore.ClusterMismatchHint(dirs, blocks, dn.state.store.AdviseRestore(dn.state.cluster.PoolID))
 }
 
 func storageReports(volumes []blockstore.VolumeState) (out []dfs.StorageReport) {
