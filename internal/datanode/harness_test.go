@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -102,6 +103,9 @@ type fakeNameNode struct {
 	lastHeartbeat         control.HeartbeatRequest
 	doubted, peersToProbe []string
 	isolated              bool
+	names                 *fakeNameDir // nil unless the test is about copies of the namespace
+	copyOrder             protocol.NameCopyOrder
+	quarantineNeed        dfs.ReplicaNeed
 
 	epoch      uint64
 	txID       dfs.TxID
@@ -213,7 +217,7 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 	reply := new(control.HeartbeatReply)
 	nn.updateStateAndWakeWaiters(func() {
 		reply.Active, reply.Epoch = !nn.standby, nn.epoch
-		reply.TxID = nn.txID
+		reply.TxID, reply.NameCopy = nn.txID, nn.copyOrder
 		reply.Upgrade = cmp.Or(nn.upgrade, &control.UpgradeStatus{})
 		reply.Level = cmp.Or(nn.level, feature.Latest)
 		nn.heartbeats++
@@ -303,8 +307,11 @@ func (nn *fakeNameNode) ReportShutdown(context.Context, *control.ShutdownReport)
 	return nil
 }
 
-func (nn *fakeNameNode) ReportQuarantine(context.Context, *control.QuarantineRequest) (*control.QuarantineReply, error) {
-	return &control.QuarantineReply{}, nil
+func (nn *fakeNameNode) ReportQuarantine(_ context.Context, q *control.QuarantineRequest) (*control.QuarantineReply, error) {
+	nn.mu.Lock()
+	defer nn.mu.Unlock()
+	needs := slices.Repeat([]dfs.ReplicaNeed{nn.quarantineNeed}, len(q.Replicas))
+	return &control.QuarantineReply{Epoch: nn.epoch, Needs: needs}, nil
 }
 
 func (nn *fakeNameNode) CheckReplicaMove(_ context.Context, q *control.CheckMoveRequest) (err error) {
