@@ -24,8 +24,9 @@ var formatDeclarations = map[string]string{
 	"internal/namenode/namespace/inode": `Record$`,
 	"internal/namenode/journal":         `(Version|Section)$`,
 	"internal/namenode/ha":              `^(control(Request|Response)|handshake|hardState)$|^(req|stream)[A-Z]`,
-	"internal/wire/control":             `(Request|Reply|Version)$|^(NameNode|DataNode)$|^Write[A-Z]`,
-	"internal/protocol":                 `^(Cmd|Event)[A-Z]|^ReconstructionResult$`,
+	"internal/wire/control":             `(Request|Reply|Version)$|^(NameNode|DataNode|NameCopies)$|^Write[A-Z]`,
+	"internal/protocol":                 `^(Cmd|Event|NameCopy)[A-Z]|^(ReconstructionResult|MaxNameFileRead)$`,
+	"internal/namecopy":                 `^(DirName|ManifestName|manifestMagic)$`,
 	"dfs":                               `^$`, // only the types of fields
 	"blockstore":                        `(File|Suffix|Version|Property)$`,
 	"blockstore/array":                  `[vV]ersion|^superblock$`,
@@ -105,12 +106,23 @@ func listFormatElements(t *testing.T) map[string]bool {
 	return elements
 }
 
-// Each file in testdata/feature-levels lists what one level has added. The first is that of
-// feature.Base, and includes everything older. The file of a released level never grows.
+// negotiatedAdditions names what was added after a level's release without a new level; see
+// docs/contributing/feature-levels.md.
+var negotiatedAdditions = map[feature.Level][]string{7: {"name-copies"}}
+
+// Each file in testdata/feature-levels lists what one level or one negotiated addition has added.
+// The first is that of feature.Base, and includes everything older. A released file never grows.
 func TestEveryFormatElementHasFeatureLevel(t *testing.T) {
-	unassigned := listFormatElements(t)
+	var files []string
 	for level := feature.Base; level <= feature.Latest; level++ {
-		file := fmt.Sprintf("testdata/feature-levels/%d.txt", level)
+		files = append(files, fmt.Sprintf("testdata/feature-levels/%d.txt", level))
+		for _, addition := range negotiatedAdditions[level] {
+			files = append(files, fmt.Sprintf("testdata/feature-levels/%d-%s.txt", level, addition))
+		}
+	}
+
+	unassigned := listFormatElements(t)
+	for _, file := range files {
 		rest := strings.Join(slices.Sorted(maps.Keys(unassigned)), "\n") + "\n"
 		for line := range strings.Lines(string(golden.ReadOrCreateFrozenFile(t, file, []byte(rest)))) {
 			delete(unassigned, strings.TrimSpace(line))

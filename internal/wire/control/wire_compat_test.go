@@ -16,6 +16,10 @@ import (
 	"redoubt/internal/test/golden"
 )
 
+// latestAdditions holds the suffix of a level's newest sample, if messages have been extended since
+// its release; see "Add a negotiated format" in docs/contributing/feature-levels.md.
+var latestAdditions = map[feature.Level]string{7: "-name-copies"}
+
 // DataNodes and NameNodes of different releases interoperate, so the messages have a frozen sample
 // for each feature level, and all samples must decode. Until the latest level is released, its
 // sample may change: delete the file, and run the test with -update.
@@ -28,6 +32,7 @@ func TestMessageEncodingIsStable(t *testing.T) {
 		new(ArrayStatusReply), new(ArrayReplaceRequest), new(ArrayReplaceReply), new(ArrayVerifyReply),
 		new(AuthorizeWriteRequest), new(AuthorizeWriteReply), new(QuarantineRequest), new(QuarantineReply), new(PurgeQuarantineReply),
 		new(ShutdownReport), new(UnprovenBlocksReply),
+		new(ListNameCopiesRequest), new(ListNameCopiesReply), new(ReadNameFileRequest), new(ReadNameFileReply),
 	}
 	types := map[string]reflect.Type{}
 	var encoded bytes.Buffer
@@ -39,7 +44,8 @@ func TestMessageEncodingIsStable(t *testing.T) {
 		require.NoError(t, err)
 		fmt.Fprintf(&encoded, "%s %x\n", value.Type(), body)
 	}
-	latest := golden.ReadOrCreateFrozenFile(t, fmt.Sprintf("testdata/level-%d.hex", feature.Latest), encoded.Bytes())
+	latestName := fmt.Sprintf("testdata/level-%d%s.hex", feature.Latest, latestAdditions[feature.Latest])
+	latest := golden.ReadOrCreateFrozenFile(t, latestName, encoded.Bytes())
 	require.Equal(t, string(latest), encoded.String())
 
 	samples, err := filepath.Glob("testdata/level-*.hex")
