@@ -224,10 +224,9 @@ func (c *Cluster) addRecoveryAdvice(err error, i int, cfg *namenode.Config) erro
 			err, shellquote.Quote(filepath.Join(dir, "current")), shellquote.Quote(aside))
 	}
 
-	advised := namenode.AddRecoveryAdvice(err, cfg, "namenode recover --name-dir "+shellquote.Quote(dir))
+	advised := namenode.AddRecoveryAdvice(err, cfg, c.formatRecoverCommand(i), c.formatVolumesWithCopies())
 	if journal.NeedsRepair(err) {
-		return fmt.Errorf("%w\nThe program namenode is part of every release. "+
-			"In the source tree, build it with: go build -o bin/ ./cmd/namenode", advised)
+		return fmt.Errorf("%w\n%s", advised, whereIsNameNodeProgram)
 	}
 	return advised
 }
@@ -383,6 +382,9 @@ func (c *Cluster) formatOrBootstrap(ctx context.Context, i int, cfg *namenode.Co
 		return err
 	}
 
+	if err := c.checkNoNamespaceIsLost(); err != nil {
+		return err
+	}
 	_, err = namenode.FormatAtLevel(cfg.FS, cfg.NameDirs, cfg.WithDefaults().MaxFeatureLevel)
 	c.fresh = err == nil
 	return err

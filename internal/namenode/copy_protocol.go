@@ -36,6 +36,13 @@ func (n *NameNode) orderNameCopy(
 	if req.NameCopy.HasCopy {
 		history = n.describeHistory()
 	}
+	isNewer := history != nil && !history.Includes(req.NameCopy.Position)
+	if isNewer && phase != copiesSettled {
+		if node := n.blocks.Node(req.UUID); node != nil {
+			n.safeMode.RecordNewerCopy(ipcAddr(node))
+		}
+	}
+
 	beat := &copyHeartbeat{
 		uuid:     req.UUID,
 		caller:   control.CallerAddr(ctx),

@@ -10,7 +10,6 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/planner"
-	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/control"
 )
@@ -145,7 +144,7 @@ func (n *NameNode) listWarnings(
 	}
 
 	if !n.fence.IsDivergenceAbandoned() {
-		addEach(health.NameNodeDiverged, n.fence.DivergenceWarnings(), safemode.ForceExitAdvice)
+		addEach(health.NameNodeDiverged, n.fence.DivergenceWarnings(), n.safeMode.ForceExitAdvice())
 	}
 	addEach(health.NameNodeDiverged, n.DescribeDivergedPeers(),
 		"Stop the NameNode that has the wrong history, run namenode bootstrapStandby --force on its host, "+

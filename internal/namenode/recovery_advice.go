@@ -14,9 +14,14 @@ import (
 
 // AddRecoveryAdvice appends the remedy to an error of Start, if a damaged file, a full disk or a
 // file's permissions have caused it. recoverCommand runs "namenode recover" on cfg's directories.
+// copies is its argument for --from, or "" if DataNodes are known to have no copy of the namespace.
 // For a damaged file of a Raft peer, the caller should advise copying the state of the others.
-func AddRecoveryAdvice(err error, cfg *Config, recoverCommand string) error {
+func AddRecoveryAdvice(err error, cfg *Config, recoverCommand, copies string) error {
 	switch {
+	case journal.NeedsRepair(err) && copies != "":
+		return fmt.Errorf("%w\nTo see the possible repairs, run: %s\n"+
+			"A DataNode's copy of the namespace may avoid any loss, so try this first: %[2]s --from %s",
+			err, recoverCommand, copies)
 	case journal.NeedsRepair(err):
 		return fmt.Errorf("%w\nTo see the possible repairs, run: %s", err, recoverCommand)
 	case errors.Is(err, syscall.ENOSPC):

@@ -217,8 +217,8 @@ Servers:
   journalnode      run the third Raft voter that two NameNodes need
   httpfs           run an HttpFS gateway
   secondarynamenode, zkfc: not needed; they idle until they are stopped
-    The secondarynamenode keeps no copy of the metadata. To keep one, add an
-    empty directory on another disk to dfs.namenode.name.dir.
+    DataNodes keep the copy of the metadata instead of the secondarynamenode.
+    To restore it, run hdfs namenode recover --from HOST:PORT.
 
 All commands of fs work too:
 

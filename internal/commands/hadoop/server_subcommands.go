@@ -83,19 +83,18 @@ func extractStartupOption(options []startupOption, args []string) (startupOption
 const noUpgradeNotice = "no upgrade step is needed: every version reads the formats of older ones"
 
 // On Hadoop, the Secondary NameNode's checkpoint is often the only copy of the metadata. A user who
-// is told that this server is not needed must also learn that the copy does not exist.
+// is told that this server is not needed must also learn where the copy is now.
 const (
-	secondCopyAdvice = "To keep a copy, add an empty directory on another disk to dfs.namenode.name.dir"
+	noSecondaryNotice = "the NameNode writes its own checkpoints. Instead of a Secondary NameNode, " +
+		"DataNodes keep a copy of the metadata, which hdfs namenode recover --from HOST:PORT restores. " +
+		"With Kerberos, they do so only if redoubt.namenode.namespace.copies is set"
 
-	noSecondaryNotice = "the NameNode writes its own checkpoints, " +
-		"and no Secondary NameNode keeps a copy of the metadata. " + secondCopyAdvice
-
-	importCheckpointNotice = "no Secondary NameNode has kept a copy of the metadata.\n" +
+	importCheckpointNotice = "DataNodes keep the copy of the metadata, and no Secondary NameNode does.\n" +
 		"If one of several name directories is lost, create an empty directory in its place, " +
 		"and start without this option.\n" +
-		"If all are lost, only a copy, a fetched image or a backup that you have made can help: " +
-		"see \"If all directories are lost\" in docs/guides/operations.md.\n" +
-		secondCopyAdvice
+		"If all are lost, run this with the IPC address of a running DataNode (port 9867 by default): " +
+		"hdfs namenode recover --from HOST:PORT\n" +
+		"If no DataNode has a copy, see \"If all directories are lost\" in docs/guides/operations.md"
 )
 
 var nameNodeOptions = []startupOption{

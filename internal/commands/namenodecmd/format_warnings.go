@@ -106,9 +106,10 @@ func (t offlineTool) WarnOfRunningServers(
 			address, inventories[address].NumBlocks, inventories[address].ClusterID)
 	}
 
-	fmt.Fprint(t.Out, "  A DataNode with such blocks will refuse to serve a new cluster.\n"+keepBlocksHint+
+	fmt.Fprint(t.Out, "  A DataNode with such blocks will refuse to serve a new cluster.\n"+t.formatKeepFilesHint("")+
 		"  To discard them, stop each DataNode, "+
-		"and remove the directory current from its directories (dfs.datanode.data.dir).\n")
+		"and remove the directory current from its directories (dfs.datanode.data.dir). "+
+		"That also deletes their copies of the namespace, which may be the only ones.\n")
 }
 
 func (t offlineTool) warnOfJMXQueryError(address string, report jmxReport) {

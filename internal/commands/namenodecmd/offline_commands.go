@@ -14,9 +14,11 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/hadoop/importer"
+	"redoubt/internal/namecopy"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/shellquote"
 	"redoubt/vfs"
 )
@@ -52,15 +54,48 @@ func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 			"To join the other NameNodes, run: %s",
 			err, t.formatCommand("format"), t.formatCommand("bootstrapStandby"))
 	case journal.IsUnformattedError(err):
-		return fmt.Errorf("%w\n%s: create a new cluster there with: %s",
-			err, strings.Join(cfg.NameDirs, ", "), t.formatCommand("format"))
+		return fmt.Errorf("%w\nIf the cluster had files, don't format. %s\n"+
+			"If %s never had a namespace, create a new cluster there with: %s",
+			err, t.formatRestoreAdvice(""), strings.Join(cfg.NameDirs, ", "), t.formatCommand("format"))
 	case journal.NeedsRepair(err) && cfg.Group != nil && cfg.Group.Name == cfg.Group.Journal:
 		return fmt.Errorf("%w\n%s", err, formatJournalNodeAdvice(cfg))
 	case journal.NeedsRepair(err) && cfg.Group != nil:
 		return fmt.Errorf("%w\n%s\nOnly if the others are lost too, see the possible repairs with: %s",
 			err, t.formatStandbyAdvice(), t.formatCommand("recover"))
 	}
-	return namenode.AddRecoveryAdvice(err, cfg, t.formatCommand("recover"))
+	return namenode.AddRecoveryAdvice(err, cfg, t.formatCommand("recover"), anyDataNode+"\n"+anyDataNodeNote)
+}
+
+// The argument of "recover --from" in advice that knows of no DataNode, and its explanation.
+const (
+	anyDataNode     = "HOST:PORT"
+	anyDataNodeNote = "(HOST:PORT is the IPC address of a running DataNode, with port 9867 by default. " +
+		"List several with commas.)"
+)
+
+// formatRestoreAdvice says how to restore the namespace from the given DataNodes or volumes, or from
+// any DataNode if from is "".
+func (t offlineTool) formatRestoreAdvice(from string) string {
+	const advice = "To restore the namespace from a DataNode's copy, run: "
+	if from == "" {
+		return advice + t.formatCommand("recover --from "+anyDataNode) + "\n" + anyDataNodeNote
+	}
+	return advice + t.formatCommand("recover --from "+shellquote.Quote(from))
+}
+
+// addLostDirAdvice appends the remedy for a lost name directory to the error that has stopped a
+// standalone NameNode's edit log.
+func (t offlineTool) addLostDirAdvice(err error, copies health.Copies) error {
+	if copies.Wanted == 0 && len(copies.Held) == 0 {
+		return err
+	}
+
+	var dataNodes []string
+	for _, held := range copies.Held {
+		dataNodes = append(dataNodes, held.DataNode)
+	}
+	return fmt.Errorf("%w\nFix the cause, and start the NameNode again. If its directory is lost, don't format. %s",
+		err, t.formatRestoreAdvice(strings.Join(dataNodes, ",")))
 }
 
 // formatStandbyAdvice says how to replace the directories of an HA NameNode. The NameNode rejoins
@@ -118,18 +153,31 @@ func (t offlineTool) Format(cfg *namenode.Config, clusterID string, force bool) 
 	return err
 }
 
-const keepBlocksHint = "  To keep their files, don't format: " +
-	"start the NameNode with its old directory (dfs.namenode.name.dir).\n"
+// formatKeepFilesHint says how to keep the files of DataNodes; from is as in formatRestoreAdvice.
+func (t offlineTool) formatKeepFilesHint(from string) string {
+	return "  To keep their files, don't format: start the NameNode with its old directory (dfs.namenode.name.dir).\n" +
+		"  That directory may be lost. " + strings.ReplaceAll(t.formatRestoreAdvice(from), "\n", "\n  ") + "\n"
+}
 
-// WarnOfLocalBlocks prints a warning for each local DataNode volume that holds blocks, because
-// formatting the NameNode orphans them.
+// WarnOfLocalBlocks prints a warning for each local DataNode volume that holds blocks or a copy of
+// a namespace, because formatting the NameNode orphans them.
 func (t offlineTool) WarnOfLocalBlocks(fs vfs.FS, volumes []string) {
 	for _, dir := range volumes {
-		if cluster, blocks, err := blockstore.InspectVolume(fs, dir); err == nil && blocks > 0 {
-			fmt.Fprintf(t.Out, "WARNING: %s holds %d blocks of cluster %s. "+
-				"The DataNode will refuse to serve a new cluster from there.\n"+keepBlocksHint+
-				"  To discard them, remove %s/current before the DataNode starts.\n", dir, blocks, cluster, dir)
+		cluster, blocks, err := blockstore.InspectVolume(fs, dir)
+		copies, _ := namecopy.ListDirsOfVolume(fs, dir) // an unreadable volume is the DataNode's to report
+		if err != nil || blocks == 0 && len(copies) == 0 {
+			continue
 		}
+
+		var from, andCopy, lastCopy string
+		if len(copies) > 0 {
+			from, andCopy = dir, ", and a copy of its namespace"
+			lastCopy = " That deletes the copy too, which may be the only one."
+		}
+		fmt.Fprintf(t.Out, "WARNING: %s holds %d blocks of cluster %s%s. "+
+			"The DataNode will refuse to serve a new cluster from there.\n%s"+
+			"  To discard them, remove %[1]s/current before the DataNode starts.%[6]s\n",
+			dir, blocks, cluster, andCopy, t.formatKeepFilesHint(from), lastCopy)
 	}
 }
 
@@ -189,10 +237,17 @@ func (t offlineTool) FormatIfEmpty(ctx context.Context, cfg *namenode.Config) er
 			return t.bootstrapFromActive(ctx, cfg, *cfg.Group)
 		}
 	}
-	if err := t.Format(cfg, "", false); !dfs.Is(err, dfs.AlreadyExists) {
-		return err
+
+	err = t.Format(cfg, "", false)
+	if dfs.Is(err, dfs.AlreadyExists) {
+		return nil // the directories are not empty; NameNode startup checks them
 	}
-	return nil // the directories are not empty; NameNode startup checks them
+	if err == nil && cfg.Group == nil {
+		// A container that has lost its volume gets here too.
+		fmt.Fprintf(t.Out, "This is a new, empty cluster. If it had files before, stop the NameNode. %s\n",
+			t.formatRestoreAdvice(""))
+	}
+	return err
 }
 
 // checkNameDirsUnused returns an error if a name directory contains unrelated files, which suggests

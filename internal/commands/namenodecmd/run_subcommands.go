@@ -255,6 +255,7 @@ func serveNameNode(
 		code = program.ExitFailed
 		if srv.NameNode().Err() != nil {
 			code = exitEditLogFailed
+			err = newOfflineTool(a, a.Stderr).addLostDirAdvice(err, srv.NameNode().NamespaceCopies())
 		}
 		a.ReportFailure("run", err, code)
 	}

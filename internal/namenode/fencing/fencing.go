@@ -247,7 +247,7 @@ func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownE
 			"or this is an older copy of its name directory: "+
 			"this NameNode is fenced and accepts no more writes",
 			"epoch", protocol.FormatEpoch(ownEpoch), "newer", protocol.FormatEpoch(req.ServedEpoch),
-			"datanode", req.Node.AddrAndUUID())
+			"datanode", req.Node.AddrAndUUID(), "remedy", f.Safe.ForceExitAdvice())
 	}
 }
 
@@ -291,7 +291,8 @@ func (f *Fence) detectLostTransaction(uuid, name string, epoch uint64, txid dfs.
 	f.mu.Unlock()
 
 	if f.KeepSafeModeIfDiverged() {
-		f.Log.Warn("the end of the edit log is lost, or this is an older copy of the name directory: " + reason)
+		f.Log.Warn("the end of the edit log is lost, or this is an older copy of the name directory: "+reason,
+			"remedy", f.Safe.ForceExitAdvice())
 	}
 }
 

@@ -141,6 +141,9 @@ func (w *logWriter) saveEmergencyImage(dirs []*nameDir) {
 			"dir", d.path, "txid", txid)
 		return
 	}
+
+	w.s.opt.Logger.Error("no name directory is left to save the namespace in; " +
+		"if DataNodes keep a copy, namenode recover --from HOST:PORT restores it")
 }
 
 // saveEmergencyImageToDir waits until all durable edits are applied and saves that state to d.

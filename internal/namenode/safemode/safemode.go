@@ -4,6 +4,7 @@ package safemode
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -52,6 +53,7 @@ type Mode struct {
 	ended           time.Time     // when startup safe mode ended, or zero
 	lastCounts      Counts
 	forceExitReason string       // why safe mode needs "-safemode forceExit", or ""
+	newerCopies     []string     // see RecordNewerCopy; sorted
 	loggedStage     startupStage // last startup stage reported in the server log
 }
 
@@ -258,7 +260,7 @@ func (m *Mode) Leave() {
 	m.manual = false
 	m.startup = false
 	m.setExtendedLocked(false)
-	m.forceExitReason = ""
+	m.forceExitReason, m.newerCopies = "", nil
 	m.updateSafeModeFlagLocked()
 }
 
@@ -296,17 +298,51 @@ func (m *Mode) NewAwaitingReportsError(path, msg string) error {
 	return err
 }
 
-// ForceExitAdvice is the remedy if the DataNodes report state that is newer than the edit log.
-const ForceExitAdvice = "Check that no other NameNode of this cluster is running, " +
-	"and that the right disks hold the name directories, then restart the NameNode. " +
-	"Only if the newer directory is lost, give up its changes: run fs dfsadmin -safemode forceExit."
+// maxNewerCopies is the number of DataNodes that ForceExitAdvice names.
+const maxNewerCopies = 10
+
+// RecordNewerCopy notes the IPC address of a DataNode whose copy of the namespace has edits that
+// this NameNode lacks. Leave forgets it.
+func (m *Mode) RecordNewerCopy(addr string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if i, isKnown := slices.BinarySearch(m.newerCopies, addr); !isKnown && len(m.newerCopies) < maxNewerCopies {
+		m.newerCopies = slices.Insert(m.newerCopies, i, addr)
+	}
+}
+
+// ForceExitAdvice returns the remedy if the DataNodes report state that is newer than the edit log.
+func (m *Mode) ForceExitAdvice() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.forceExitAdviceLocked()
+}
+
+func (m *Mode) forceExitAdviceLocked() string {
+	const (
+		check = "Check that no other NameNode of this cluster is running, " +
+			"and that the right disks hold the name directories, then restart the NameNode. "
+		giveUp = "give up its changes: run fs dfsadmin -safemode forceExit."
+	)
+	if m.retriable { // with high availability, DataNodes keep no copy
+		return check + "Only if the newer directory is lost, " + giveUp
+	}
+
+	restore := "A DataNode may have a newer copy of the namespace. To restore it, stop the NameNode, " +
+		"and run namenode recover --from HOST:PORT with the DataNode's IPC address. "
+	if len(m.newerCopies) > 0 {
+		restore = "DataNodes have a newer copy of the namespace. To restore it, stop the NameNode, " +
+			"and run namenode recover --from " + strings.Join(m.newerCopies, ",") + " with the NameNode's settings. "
+	}
+	return check + restore + "Only if the newer directory is lost, and no copy has more, " + giveUp
+}
 
 // StatusMessage describes why safe mode is on and what will end it.
 func (m *Mode) StatusMessage(now time.Time) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.forceExitReason != "" {
-		return m.forceExitReason + " " + ForceExitAdvice
+		return m.forceExitReason + " " + m.forceExitAdviceLocked()
 	}
 	if m.manual {
 		return `It was turned on manually. To turn it off, run fs dfsadmin -safemode leave.`

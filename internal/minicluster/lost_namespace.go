@@ -1,0 +1,77 @@
+package minicluster
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"redoubt/internal/namecopy"
+	"redoubt/internal/shellquote"
+	"redoubt/vfs"
+)
+
+const whereIsNameNodeProgram = "The program namenode is part of every release. " +
+	"In the source tree, build it with: go build -o bin/ ./cmd/namenode"
+
+// formatRecoverCommand returns the command that repairs the directory of NameNode i.
+func (c *Cluster) formatRecoverCommand(i int) string {
+	return "namenode recover --name-dir " + shellquote.Quote(c.nameDir(i))
+}
+
+// listStoredDisks returns the existing directories of the DataNodes' disks, including those that
+// this start leaves out.
+func (c *Cluster) listStoredDisks() (dirs []string) {
+	entries, _ := os.ReadDir(c.cfg.Dir) // the NameNode reports an unreadable directory
+	for _, entry := range entries {
+		if nodeDirName.MatchString(entry.Name()) && strings.HasPrefix(entry.Name(), "data") {
+			dirs = append(dirs, filepath.Join(c.cfg.Dir, entry.Name()))
+		}
+	}
+	return dirs
+}
+
+// formatVolumesWithCopies returns the plain volumes that have a copy of the namespace, as an
+// argument for "namenode recover --from", or "" if there are none.
+func (c *Cluster) formatVolumesWithCopies() string {
+	hasNoCopy := func(volume string) bool {
+		copies, _ := namecopy.ListDirsOfVolume(vfs.OS(), filepath.ToSlash(volume))
+		return len(copies) == 0
+	}
+	volumes := slices.DeleteFunc(c.listStoredDisks(), hasNoCopy)
+	if len(volumes) == 0 {
+		return ""
+	}
+	return shellquote.Quote(strings.Join(volumes, ","))
+}
+
+// checkNoNamespaceIsLost returns an error that says how to restore the namespace, if the DataNodes
+// have a copy of it. It precedes a format, after which they would only refuse the new NameNode.
+func (c *Cluster) checkNoNamespaceIsLost() error {
+	if c.temporary {
+		return nil
+	}
+
+	var restore string
+	volumes := c.formatVolumesWithCopies()
+	hadArrays := c.cfg.CopyNamespace && c.cfg.stored != nil && c.cfg.stored.Array && len(c.listStoredDisks()) > 0
+	switch {
+	case volumes != "":
+		restore = fmt.Sprintf("but the DataNodes have a copy of it. To restore it, run:\n  %s --from %s",
+			c.formatRecoverCommand(0), volumes)
+	case hadArrays:
+		// Only a DataNode can look inside an array.
+		array := "raid5:" + strings.Join(c.newDataNode(0).dirs, ",")
+		restore = fmt.Sprintf("but the DataNodes may have a copy of it. To restore it, start one of them "+
+			"(up to three have a copy), and run the second command beside it:\n"+
+			"  datanode run --data-dir %s --name-node 127.0.0.1:8020\n  %s --from 127.0.0.1:9867",
+			shellquote.Quote(array), c.formatRecoverCommand(0))
+	default:
+		return nil
+	}
+
+	return fmt.Errorf("minicluster: %s has no namespace, %s\n%s\n"+
+		"To give up all files instead, remove %s, which deletes the only copies",
+		c.nameDir(0), restore, whereIsNameNodeProgram, shellquote.Quote(c.cfg.Dir))
+}
