@@ -217,7 +217,8 @@ func (f *copyFinder) listCopiesOnDataNode(ctx context.Context, addr string) (cop
 // adviseOnDataNodeError says what to do if a DataNode does not list its copies.
 func adviseOnDataNodeError(err error) string {
 	if dfs.Is(err, dfs.Permission) {
-		return "Run this command as the user who runs the DataNode."
+		return "Only the DataNode's superuser may read a copy. Set HADOOP_USER_NAME to the user who runs the " +
+			"DataNode or, with Kerberos, log in as that user."
 	}
 	return "Give the DataNode's IPC address (dfs.datanode.ipc.address, port " + config.DefaultDataRPCPort +
 		" by default). If the DataNode has exited, start it again: it serves its copy while it waits for a " +
@@ -363,7 +364,7 @@ func (t offlineTool) loadRestoredNamespace(
 	}
 
 	fmt.Fprintf(t.Out, "Start the NameNode (%s), and any DataNode that has exited.\n", t.formatCommand("run"))
-	fmt.Fprintln(t.Out, "If the DataNodes have blocks of changes that the copy lacks, the NameNode stays in safe "+
-		"mode, and \"fs status\" says how to go on.")
+	fmt.Fprintf(t.Out, "If the DataNodes have seen later changes, the NameNode stays in safe mode, and fs status "+
+		"says how to go on. In that case, %s.\n", journal.ReopenedBlocksAdvice)
 	return nil
 }

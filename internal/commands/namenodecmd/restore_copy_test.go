@@ -1,0 +1,132 @@
+package namenodecmd
+
+import (
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/client"
+	"redoubt/dfs"
+	"redoubt/internal/minicluster"
+	"redoubt/internal/protocol"
+)
+
+var offeredChoice = regexp.MustCompile(`(?m)^\s+--choice (\S+)`)
+
+func TestRecoverFromRestoresLostNameDir(t *testing.T) {
+	c := minicluster.Start(t, minicluster.Config{
+		Datanodes:     1,
+		Dir:           t.TempDir(),
+		CopyNamespace: true,
+		Settings:      []string{"dfs.heartbeat.interval=100ms"},
+	})
+	w, err := c.Client().Create(t.Context(), "/file", client.CreateOptions{})
+	require.NoError(t, err)
+	_, err = w.Write([]byte("hello"))
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+
+	nameDir := c.NameNodeHandle(0).Dirs()[0]
+	dataNode, volume := c.DataNode(0).RPCAddr().String(), c.DataNodeHandle(0).Dirs()[0]
+	env := map[string]string{"HADOOP_USER_NAME": "mallory"}
+	runRecover := func(args ...string) (code int, out, errText string) {
+		return runCommand(t, env, append([]string{"recover", "--name-dir", nameDir}, args...)...)
+	}
+	_, _, errText := runRecover("--from", dataNode)
+	require.Contains(t, errText, "Only the DataNode's superuser may read a copy")
+	env["HADOOP_USER_NAME"] = c.User()
+
+	for _, from := range []string{dataNode, volume} {
+		require.Eventually(t, func() bool {
+			held := c.NameNode().NamespaceCopies().Held
+			return len(held) == 1 && held[0].AgeSeconds == 0
+		}, time.Minute, 10*time.Millisecond)
+		cluster := c.DataNode(0).DataNode().Cluster().ClusterID
+
+		_, out, errText := runRecover("--from", from)
+		require.Contains(t, out, "the name directory has every edit of this copy", errText)
+		choice := offeredChoice.FindStringSubmatch(out)[1]
+		code, _, errText := runRecover("--from", from, "--choice", choice)
+		require.Equal(t, 1, code)
+		require.Contains(t, errText, "Stop that NameNode")
+
+		c.NameNodeHandle(0).Kill()
+		require.NoError(t, os.RemoveAll(nameDir))
+		_, out, _ = runRecover()
+		require.Contains(t, out, "recover --from HOST:PORT")
+
+		code, out, _ = runRecover("--from", from)
+		require.Equal(t, 1, code, "nothing was chosen")
+		require.Regexp(t, "restore cluster "+cluster+` up to transaction \d+, logged at 2\d\d\d-`, out)
+		choice = offeredChoice.FindStringSubmatch(out)[1]
+		code, _, _ = runRecover("--from", from, "--choice", "copy-1-0")
+		require.Equal(t, 2, code)
+		require.NoDirExists(t, nameDir)
+
+		code, out, errText = runRecover("--from", from, "--choice", choice)
+		require.Zero(t, code, errText)
+		require.Contains(t, out, "Restored cluster "+cluster)
+
+		require.NoError(t, c.NameNodeHandle(0).StartOnSamePorts(t.Context()))
+		require.NoError(t, c.WaitReady(t.Context()), "no forceExit is needed")
+		content, err := fs.ReadFile(c.FS(), "file")
+		require.NoError(t, err)
+		require.Equal(t, "hello", string(content))
+	}
+}
+
+func TestRecoverFromExplainsUnusableSources(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	unusedAddr := listener.Addr().String()
+	require.NoError(t, listener.Close())
+
+	nameDir := filepath.Join(t.TempDir(), "name")
+	for from, want := range map[string]string{
+		"":                    "--from needs the address of a DataNode, or a directory",
+		unusedAddr:            "If the DataNode has exited, start it again",
+		t.TempDir():           "it has no copy of the namespace",
+		nameDir + "-mistyped": nameDir + "-mistyped",
+		"raid5:/a,/b,/c":      "only its DataNode can read an array",
+	} {
+		code, _, errText := runCommand(t, nil, "recover", "--name-dir", nameDir, "--from", from)
+		require.NotZero(t, code, from)
+		require.Contains(t, errText, want)
+		require.NoDirExists(t, nameDir)
+	}
+}
+
+func TestCopiesWithMissingEditsAreOfferedFirst(t *testing.T) {
+	cluster := dfs.ClusterInfo{ClusterID: "CID-a"}
+	original := []protocol.EpochStart{{Epoch: 1, First: 1}}
+	forked := []protocol.EpochStart{{Epoch: 1, First: 1}, {Epoch: 2, First: 11}}
+	copies := map[string]*protocol.NameCopy{
+		"behind":   {Cluster: cluster, Epochs: original, TxID: 40, EditedAt: 400},
+		"original": {Cluster: cluster, Epochs: original, TxID: 50}, // its time is unknown
+		"forked":   {Cluster: cluster, Epochs: forked, TxID: 15, EditedAt: 900},
+	}
+	sortNames := func(existing *protocol.NameCopy, isIntact bool) string {
+		var choices []copyChoice
+		for name, described := range copies {
+			choices = append(choices, copyChoice{name, []foundCopy{{NameCopy: described}}})
+		}
+		sortCopyChoices(choices, existing, isIntact)
+
+		var names []string
+		for _, choice := range choices {
+			names = append(names, choice.id)
+		}
+		return strings.Join(names, " ")
+	}
+
+	require.Equal(t, "original behind forked", sortNames(copies["forked"], true))
+	require.Equal(t, "forked original behind", sortNames(copies["forked"], false), "a damaged directory")
+	require.Equal(t, "forked original behind", sortNames(nil, false), "a lost directory")
+}
