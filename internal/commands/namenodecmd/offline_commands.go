@@ -378,6 +378,8 @@ func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice st
 		InitialState: namenode.InitialState,
 	}
 	if cfg.Group == nil {
+		repairer.Advice = "A copy may have edits that these directories lack or cannot read. " + t.formatRestoreAdvice("")
+		repairer.AdvisesAlways = true
 		return journal.RunRecoveryTool(repairer, choice, in, t.Out)
 	}
 

@@ -31,6 +31,9 @@ type Repairer struct {
 	InitialState func(dfs.ClusterInfo) Snapshot
 	// Advice, if not empty, is printed before the repairs. It names a better remedy.
 	Advice string
+	// AdvisesAlways prints Advice also for directories that are intact, but may be outdated, and
+	// for those that are missing.
+	AdvisesAlways bool
 }
 
 // RunRecoveryTool prints a diagnosis of the name directories. If they need repair, it applies the
@@ -44,12 +47,15 @@ func RunRecoveryTool(repairer Repairer, choice string, in io.Reader, out io.Writ
 	printFiles(out, report)
 	if report.Recoverable {
 		fmt.Fprintln(out, "The NameNode can start: no repair is needed.")
-		return nil
+	} else {
+		fmt.Fprintf(out, "The NameNode refuses to start: %s\n", report.Problem)
+	}
+	if repairer.Advice != "" && (repairer.AdvisesAlways || NeedsRepair(report.err)) {
+		fmt.Fprintf(out, "\n%s\n", repairer.Advice)
 	}
 
-	fmt.Fprintf(out, "The NameNode refuses to start: %s\n", report.Problem)
-	if repairer.Advice != "" && NeedsRepair(report.err) {
-		fmt.Fprintf(out, "\n%s\n", repairer.Advice)
+	if report.Recoverable {
+		return nil
 	}
 	if len(report.Choices) == 0 {
 		return errors.New(explainLackOfRepair(report))
