@@ -2,6 +2,7 @@ package datanode
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -116,8 +117,14 @@ func (nn *fakeNameNode) ListNameCopies(context.Context, *control.ListNameCopiesR
 	return &control.ListNameCopiesReply{Copies: []protocol.NameCopy{*nn.nameDir().describe()}}, nil
 }
 
+// errHang is a read error that makes the NameNode never respond.
+var errHang = errors.New("hang")
+
 func (nn *fakeNameNode) ReadNameFile(ctx context.Context, q *control.ReadNameFileRequest) (*control.ReadNameFileReply, error) {
 	data, err := nn.nameDir().ReadNameFile(ctx, &q.File)
+	if err == errHang {
+		<-ctx.Done()
+	}
 	return &control.ReadNameFileReply{Data: data}, err
 }
 

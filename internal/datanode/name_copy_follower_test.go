@@ -129,14 +129,11 @@ func TestOnlyLastingSourceErrorIsReported(t *testing.T) {
 }
 
 func TestFailedCopyMovesToAnotherVolume(t *testing.T) {
-	for name, inject := range map[string]func(*copyTest){
-		"I/O error": func(c *copyTest) { c.injectIntoCopy(faultfs.Sync, faultfs.Fault{Err: syscall.EIO}) },
-		"full disk": func(c *copyTest) { c.injectIntoCopy(faultfs.Sync, faultfs.Fault{Err: syscall.ENOSPC}) },
-	} {
-		t.Run(name, func(t *testing.T) {
+	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
+		t.Run(errno.Error(), func(t *testing.T) {
 			runCopyTest(t, func(c *copyTest) {
 				c.start(protocol.NameCopyFollow)
-				inject(c)
+				c.injectIntoCopy(faultfs.Sync, faultfs.Fault{Err: errno})
 				c.names.logEdit(10)
 				c.settle()
 				require.Contains(c, c.report().Err, copyPath("/d1"))
@@ -185,6 +182,17 @@ func TestStalledCopyBlocksNeitherVolumeRemovalNorShutdown(t *testing.T) {
 		require.LessOrEqual(c, time.Since(begun), followerStopTimeout+shutdownReportTimeout)
 		resume()
 		c.advance(time.Minute)
+	})
+}
+
+// A pass that waits for the NameNode has a file open, which would keep the disk from being unmounted.
+func TestLossOfVolumeInterruptsThePass(t *testing.T) {
+	runCopyTest(t, func(c *copyTest) {
+		c.names.setReadError(errHang)
+		c.start(protocol.NameCopyFollow)
+		require.NoError(c, c.n.SetVolumes(c.cfg.Volumes[:1]))
+		c.settle()
+		require.Contains(c, c.report().Err, "taken out of service")
 	})
 }
 
@@ -241,6 +249,21 @@ func TestCorruptCopyIsFoundAtStartup(t *testing.T) {
 			require.NoError(c, c.n.follower.open.copy.Verify(c.Context()))
 		})
 	}
+}
+
+func TestCorruptCopyIsFoundWithinADay(t *testing.T) {
+	runCopyTest(t, func(c *copyTest) {
+		c.cfg.Timeouts.Heartbeat = time.Hour
+		c.names.copyTo(c.mem, copyPath("/d1"))
+		c.start(protocol.NameCopyKeep) // a day of passes would make the test slow
+		c.flipByte(copyPath("/d1")+"/"+fsimage.ImageFileName(0), 20)
+		c.advance(copyVerifyInterval + 2*time.Minute)
+
+		c.order(followOrder)
+		c.n.TriggerHeartbeat()
+		c.settle()
+		require.NoError(c, c.n.follower.open.copy.Verify(c.Context()))
+	})
 }
 
 func TestNewerImageIsFetchedHourlyUnlessTheLogIsLong(t *testing.T) {
