@@ -225,8 +225,12 @@ var Bindings = config.BindReplacePolicy(webHDFSWriteConfig, site.Bindings{
 	"dfs.namenode.retrycache.expirytime.millis": {
 		site.Bind(func(c *namenode.Config) *time.Duration { return &c.Durable.RetryCacheExpiry }),
 	},
-	namenode.CopiesKey: {
-		site.Bind(func(c *namenode.Config) *int { return &c.Durable.Copies }),
+	"redoubt.namenode.namespace.copies": {
+		// The field's zero value must not be shown as the default, which ServerConfig chooses.
+		site.BindFunc(func(c *namenode.Config, copies int) error {
+			c.Durable.Copies = copies
+			return nil
+		}),
 	},
 	"redoubt.namenode.retrycache.capacity": {
 		site.Bind(func(c *namenode.Config) *int { return &c.Durable.RetryCacheCapacity }),

@@ -1,0 +1,36 @@
+package nnconfig_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/internal/config"
+	"redoubt/internal/config/nnconfig"
+	"redoubt/internal/namenode"
+	"redoubt/internal/site"
+)
+
+func TestNamespaceCopiesDependOnKerberosAndHA(t *testing.T) {
+	const kerberos, two = "hadoop.security.authentication=kerberos", namenode.CopiesKey + "=2"
+	for _, tt := range []struct {
+		settings []string
+		want     int
+	}{
+		{nil, 3},
+		{[]string{namenode.CopiesKey + "=0"}, 0},
+		{[]string{kerberos}, 0},
+		{[]string{kerberos, two}, 2},
+		{threeNameNodes, 0},
+	} {
+		conf, err := config.Load(site.Sources{Set: tt.settings, LookupEnv: emptyEnvLookup}, config.NameNode)
+		require.NoError(t, err)
+		cfg, _ := nnconfig.ServerConfig(conf, log) // Kerberos lacks a keytab here
+		require.Equal(t, tt.want, cfg.NameNode.Durable.Copies, tt.settings)
+	}
+
+	conf, err := loadThreeNameNodeConfig(two)
+	require.NoError(t, err)
+	_, err = nnconfig.ServerConfig(conf, log)
+	require.ErrorContains(t, err, namenode.CopiesKey+" cannot be combined with high availability")
+}
