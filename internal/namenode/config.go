@@ -164,6 +164,9 @@ type DurableConfig struct {
 	// Copies is the number of DataNodes that keep a copy of the namespace (CopiesKey). Zero means
 	// none, and is the only valid value with HA.
 	Copies int
+	// MaxTimeWithoutCopy is how long all those copies may be missing or outdated before that is a
+	// problem; default 5 min. Tests lower it.
+	MaxTimeWithoutCopy time.Duration
 	// RetryCacheExpiry is how long a retried call is not executed again
 	// (dfs.namenode.retrycache.expirytime.millis).
 	RetryCacheExpiry time.Duration
@@ -247,6 +250,7 @@ func (c Config) WithDefaults() Config {
 	c.Durable.CheckpointTxns = cmp.Or(c.Durable.CheckpointTxns, 1_000_000)
 	c.Durable.CheckpointPeriod = cmp.Or(c.Durable.CheckpointPeriod, time.Hour)
 	c.Durable.Retain = cmp.Or(c.Durable.Retain, 2)
+	c.Durable.MaxTimeWithoutCopy = cmp.Or(c.Durable.MaxTimeWithoutCopy, 5*time.Minute)
 	c.Durable.RetainedEvents = cmp.Or(c.Durable.RetainedEvents, 1_000_000)
 	c.Durable.EventsPerCall = cmp.Or(c.Durable.EventsPerCall, 1000)
 	retry := namespace.DefaultRetryCacheLimits()

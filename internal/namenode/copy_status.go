@@ -15,9 +15,6 @@ import (
 	"redoubt/internal/protocol/health"
 )
 
-// maxTimeWithoutCopy is how long the namespace may lack a current copy before that is a problem.
-const maxTimeWithoutCopy = 5 * time.Minute
-
 // setAsideRetention is how long a DataNode keeps a copy that it has set aside.
 const setAsideRetention = 7 * 24 * time.Hour
 
@@ -112,7 +109,7 @@ func (n *NameNode) hasSecondNameDir() bool {
 func (n *NameNode) addCopyProblem(list *health.Problems, nodes []blockmanager.NodeState) {
 	holders, protectedAt := n.copies.snapshot()
 	unprotected := n.now().Sub(protectedAt)
-	if n.copies.wanted == 0 || unprotected < maxTimeWithoutCopy {
+	if n.copies.wanted == 0 || unprotected < n.cfg.Durable.MaxTimeWithoutCopy {
 		return
 	}
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
+	nameserver "redoubt/internal/namenode/server"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/long"
@@ -704,7 +706,27 @@ func replaceNameDisk(o *operator) {
 	o.run("fs dfsadmin")
 }
 
+// newNoCopyCase returns the case in which the only DataNode, and so the only follower, is stopped.
+func newNoCopyCase() remedyCase {
+	var areCopiesOff atomic.Bool
+	configure := func(cfg *nameserver.Config) {
+		if !areCopiesOff.Load() {
+			cfg.NameNode.Durable.Copies, cfg.NameNode.Durable.MaxTimeWithoutCopy = 1, time.Millisecond
+		}
+	}
+	return remedyCase{
+		code: health.NameNodeNoCopy, cluster: remedyCluster{Config: minicluster.Config{Server: configure}},
+		cause: func(o *operator) { o.stopDataNode(0) },
+		follow: func(o *operator) {
+			o.told("Start a DataNode").startDataNode(0)
+			areCopiesOff.Store(true)
+			o.told("set redoubt.namenode.namespace.copies to 0, and restart the NameNode").startNameNode(0)
+		},
+	}
+}
+
 var nameNodeRemedies = []remedyCase{
+	newNoCopyCase(),
 	{code: health.NameNodeFailed, slow: true, cause: startOnOlderNameDir, follow: mountNewerNameDir},
 	{code: health.NameNodeDiverged, name: "wrong disk", slow: true, cause: startOnOlderNameDir, follow: mountNewerNameDir},
 	{code: health.NameNodeDiverged, name: "lost disk", slow: true, cause: startOnOlderNameDir, follow: giveUpNewerChanges},
