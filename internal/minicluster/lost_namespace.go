@@ -72,6 +72,6 @@ func (c *Cluster) checkNoNamespaceIsLost() error {
 	}
 
 	return fmt.Errorf("minicluster: %s has no namespace, %s\n%s\n"+
-		"To give up all files instead, remove %s, which deletes the only copies",
-		c.nameDir(0), restore, whereIsNameNodeProgram, shellquote.Quote(c.cfg.Dir))
+		"To start an empty cluster instead, choose another directory",
+		c.nameDir(0), restore, whereIsNameNodeProgram)
 }

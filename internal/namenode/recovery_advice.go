@@ -19,9 +19,8 @@ import (
 func AddRecoveryAdvice(err error, cfg *Config, recoverCommand, copies string) error {
 	switch {
 	case journal.NeedsRepair(err) && copies != "":
-		return fmt.Errorf("%w\nTo see the possible repairs, run: %s\n"+
-			"A DataNode's copy of the namespace may avoid any loss, so try this first: %[2]s --from %s",
-			err, recoverCommand, copies)
+		return fmt.Errorf("%w\nA DataNode's copy of the namespace may avoid any loss, so try this first: "+
+			"%s --from %s\nTo see the possible repairs, run: %[2]s", err, recoverCommand, copies)
 	case journal.NeedsRepair(err):
 		return fmt.Errorf("%w\nTo see the possible repairs, run: %s", err, recoverCommand)
 	case errors.Is(err, syscall.ENOSPC):

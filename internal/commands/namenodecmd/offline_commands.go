@@ -2,6 +2,7 @@ package namenodecmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -165,7 +166,7 @@ func (t offlineTool) WarnOfLocalBlocks(fs vfs.FS, volumes []string) {
 	for _, dir := range volumes {
 		cluster, blocks, err := blockstore.InspectVolume(fs, dir)
 		copies, _ := namecopy.ListDirsOfVolume(fs, dir) // an unreadable volume is the DataNode's to report
-		if err != nil || blocks == 0 && len(copies) == 0 {
+		if len(copies) == 0 && (err != nil || blocks == 0) {
 			continue
 		}
 
@@ -177,7 +178,7 @@ func (t offlineTool) WarnOfLocalBlocks(fs vfs.FS, volumes []string) {
 		fmt.Fprintf(t.Out, "WARNING: %s holds %d blocks of cluster %s%s. "+
 			"The DataNode will refuse to serve a new cluster from there.\n%s"+
 			"  To discard them, remove %[1]s/current before the DataNode starts.%[6]s\n",
-			dir, blocks, cluster, andCopy, t.formatKeepFilesHint(from), lastCopy)
+			dir, blocks, cmp.Or(cluster, "(unknown)"), andCopy, t.formatKeepFilesHint(from), lastCopy)
 	}
 }
 

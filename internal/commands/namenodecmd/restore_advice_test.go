@@ -1,0 +1,53 @@
+package namenodecmd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/internal/namecopy"
+	"redoubt/internal/namenode"
+	"redoubt/internal/protocol/health"
+	"redoubt/vfs"
+)
+
+func TestUnformattedNameNodeAdvisesRestoreBeforeFormat(t *testing.T) {
+	dir := nameDirFlag(t.TempDir())
+	_, _, errText := runCommand(t, nil, "run", dir,
+		"-Ddfs.namenode.rpc-address=127.0.0.1:0", "-Ddfs.namenode.http-address=127.0.0.1:0")
+	require.Regexp(t, `(?s)namenode recover --from HOST:PORT -D dfs.namenode.name.dir=.*namenode format`, errText)
+}
+
+func TestFormatIfEmptyNamesRestore(t *testing.T) {
+	var out strings.Builder
+	tool := offlineTool{Program: "namenode", Out: &out}
+	cfg := &namenode.Config{FS: vfs.NewMem(), NameDirs: []string{"/name"}}
+	require.NoError(t, tool.FormatIfEmpty(t.Context(), cfg))
+	require.Regexp(t, "stop the NameNode.*namenode recover --from HOST:PORT", out.String())
+
+	out.Reset()
+	require.NoError(t, tool.FormatIfEmpty(t.Context(), cfg))
+	require.Empty(t, out.String())
+}
+
+func TestLostDirAdviceNamesFollowers(t *testing.T) {
+	tool, lost := offlineTool{Program: "namenode", Flags: " --conf etc"}, errors.New("no name directory is left")
+	copies := health.Copies{Wanted: 3, Held: []health.Copy{{DataNode: "a:1"}, {DataNode: "b:2"}}}
+	require.ErrorContains(t, tool.addLostDirAdvice(lost, copies), "namenode recover --from a:1,b:2 --conf etc")
+	require.Equal(t, lost, tool.addLostDirAdvice(lost, health.Copies{}))
+}
+
+// The blocks that a copy describes may all be on other volumes.
+func TestFormatWarnsOfLocalCopy(t *testing.T) {
+	volume := t.TempDir()
+	require.NoError(t, os.MkdirAll(filepath.Join(volume, "current", "BP-1", namecopy.DirName), 0o700))
+
+	var out strings.Builder
+	offlineTool{Program: "namenode", Out: &out}.WarnOfLocalBlocks(vfs.OS(), []string{volume})
+	require.Contains(t, out.String(), "namenode recover --from "+volume)
+	require.Contains(t, out.String(), "That deletes the copy too, which may be the only one.")
+}
