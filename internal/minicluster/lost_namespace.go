@@ -53,25 +53,11 @@ func (c *Cluster) checkNoNamespaceIsLost() error {
 		return nil
 	}
 
-	var restore string
 	volumes := c.formatVolumesWithCopies()
-	hadArrays := c.cfg.CopyNamespace && c.cfg.stored != nil && c.cfg.stored.Array && len(c.listStoredDisks()) > 0
-	switch {
-	case volumes != "":
-		restore = fmt.Sprintf("but the DataNodes have a copy of it. To restore it, run:\n  %s --from %s",
-			c.formatRecoverCommand(0), volumes)
-	case hadArrays:
-		// Only a DataNode can look inside an array.
-		array := "raid5:" + strings.Join(c.newDataNode(0).dirs, ",")
-		restore = fmt.Sprintf("but the DataNodes may have a copy of it. To restore it, start one of them "+
-			"(up to three have a copy), and run the second command beside it:\n"+
-			"  datanode run --data-dir %s --name-node 127.0.0.1:8020\n  %s --from 127.0.0.1:9867",
-			shellquote.Quote(array), c.formatRecoverCommand(0))
-	default:
+	if volumes == "" {
 		return nil
 	}
-
-	return fmt.Errorf("minicluster: %s has no namespace, %s\n%s\n"+
-		"To start an empty cluster instead, choose another directory",
-		c.nameDir(0), restore, whereIsNameNodeProgram)
+	return fmt.Errorf("minicluster: %s has no namespace, but the DataNodes have a copy of it. To restore it, run:\n"+
+		"  %s --from %s\n%s\nTo start an empty cluster instead, choose another directory",
+		c.nameDir(0), c.formatRecoverCommand(0), volumes, whereIsNameNodeProgram)
 }
