@@ -92,7 +92,7 @@ func TestFollowerCopiesNoOtherCluster(t *testing.T) {
 
 func TestSetAsideCopiesExpireOnlyWithPermission(t *testing.T) {
 	runCopyTest(t, func(c *copyTest) {
-		for _, age := range []time.Duration{setAsideLifetime - time.Minute, setAsideLifetime} {
+		for _, age := range []time.Duration{protocol.SetAsideRetention - time.Minute, protocol.SetAsideRetention} {
 			c.names.logEdit(10)
 			c.names.copyTo(c.mem, fmt.Sprint(copyPath("/d2"), ".", time.Now().Add(-age).UnixMilli()))
 		}

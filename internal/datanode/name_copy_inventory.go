@@ -13,9 +13,6 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// setAsideLifetime is the least time for which a copy that was set aside is kept.
-const setAsideLifetime = 7 * 24 * time.Hour
-
 // inventory is what a follower knows of the copies on its volumes. Its directories change only
 // through the follower, so it is read again only after a change of the volumes, or an error.
 type inventory struct {

@@ -172,7 +172,8 @@ func (c *localCopy) isSetAside() bool { return c.dir.SetAsideAt() != 0 }
 
 // hasExpired reports whether c was set aside long enough ago. Only the time of day survives restarts.
 func (c *localCopy) hasExpired() bool {
-	return c.isSetAside() && time.Now().After(time.UnixMilli(c.dir.SetAsideAt()).Add(setAsideLifetime))
+	expiry := time.UnixMilli(c.dir.SetAsideAt()).Add(protocol.SetAsideRetention)
+	return c.isSetAside() && time.Now().After(expiry)
 }
 
 // isNewerThan reports whether c is finished, and ends later than other, which may be nil.

@@ -12,11 +12,9 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 )
-
-// setAsideRetention is how long a DataNode keeps a copy that it has set aside.
-const setAsideRetention = 7 * 24 * time.Hour
 
 // ipcAddr returns the address at which a DataNode serves its copies and administrative calls.
 func ipcAddr(node *dfs.DataNodeInfo) string {
@@ -57,7 +55,7 @@ func (n *NameNode) describeCopies(nodes []blockmanager.NodeState) health.Copies 
 				TxID:      int64(aside.TxID),
 				Bytes:     aside.Bytes,
 				EditedAt:  aside.EditedAt,
-				ExpiresAt: aside.SetAsideAt + setAsideRetention.Milliseconds(),
+				ExpiresAt: aside.SetAsideAt + protocol.SetAsideRetention.Milliseconds(),
 			})
 		}
 		if !holder.report.HasCopy {

@@ -2,12 +2,16 @@ package protocol
 
 import (
 	"slices"
+	"time"
 
 	"redoubt/dfs"
 )
 
 // MaxNameFileRead is the most bytes that one NameFileRequest returns.
 const MaxNameFileRead = 1 << 20
+
+// SetAsideRetention is the least time for which a DataNode keeps a copy that it has set aside.
+const SetAsideRetention = 7 * 24 * time.Hour
 
 // NameCopy describes a NameNode's own namespace, or a DataNode's copy of it: an fsimage, and the
 // segments of the edit log that lead from there to TxID.
