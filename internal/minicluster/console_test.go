@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -239,4 +240,23 @@ func TestConsoleInHACluster(t *testing.T) {
 func withoutLowSpaceWarnings(list any) []any {
 	all, _ := list.([]any)
 	return slices.DeleteFunc(all, func(p any) bool { return strings.Contains(fmt.Sprint(p), "of the space is free") })
+}
+
+func TestConsoleAndMetricsShowCopyOfNamespace(t *testing.T) {
+	t.Parallel()
+	c := minicluster.Start(t, minicluster.Config{
+		Datanodes: 1,
+		Settings:  []string{"redoubt.namenode.namespace.copies=1", "dfs.heartbeat.interval=100ms"},
+	})
+	follower := c.DataNode(0).RPCAddr().String()
+
+	require.Eventually(t, func() bool {
+		held := c.NameNode().NamespaceCopies().Held
+		return len(held) == 1 && held[0].AgeSeconds == 0
+	}, time.Minute, 10*time.Millisecond)
+
+	require.Contains(t, getPage(t, "http://"+c.HTTPAddr()+"/metrics"),
+		`redoubt_namenode_namespace_copy_age_seconds{datanode="`+follower+`"} `)
+	overview, _ := getConsoleView(t, c.HTTPAddr(), "overview")
+	require.Contains(t, fmt.Sprint(overview["Copies"]), follower)
 }

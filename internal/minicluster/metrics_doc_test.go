@@ -144,7 +144,7 @@ func metricTypeFromName(name string) string {
 	switch {
 	case strings.HasSuffix(name, "_total"):
 		return "counter"
-	case strings.HasSuffix(name, "_seconds"):
+	case strings.HasSuffix(name, "_seconds") && !strings.HasSuffix(name, "_age_seconds"):
 		return "histogram"
 	}
 	return "gauge"
