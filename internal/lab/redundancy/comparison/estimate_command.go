@@ -15,7 +15,9 @@ import (
 const estimateUsage = `Usage: fs redundancy estimate [flags]
 
 Estimates the storage overhead, rebuild time and annual data loss of each
-redundancy scheme on a cluster that you describe. It starts no cluster.
+redundancy scheme on a cluster that you describe. It starts no cluster. It also
+estimates the annual risk of losing the namespace: with one name directory, with
+the DataNodes' copies of it (the default), and with high availability (HA).
 
 An AFR is an annual failure rate. Count only permanent failures, in which the
 data on the disks is lost, and not reboots. The defaults describe the cluster of

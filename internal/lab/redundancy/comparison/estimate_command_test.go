@@ -43,6 +43,9 @@ func TestEstimateFitsOneScreenAndDrawsConclusions(t *testing.T) {
 
 		"--disk-afr 0 --node-afr 0 --rack-afr 0 --outages 0": {"no scheme loses data"},
 
+		"--datanodes 1": {"Namespace risk: 3.2% with one copy, 1.2% by default."},
+		"--datanodes 5": {"Namespace risk: 3.2% with one copy, 0.1% by default, 0.1% with HA."},
+
 		"--datanodes 2": {"winner: RAID-5 + 2 replicas", "Use 2 replicas only to save space"},
 	} {
 		out := runEstimate(t, flags)

@@ -20,7 +20,8 @@ func (r estimateReport) String() string {
 	for _, line := range report.FormatRecommendations(r.Comparison) {
 		text += wrapWords("- ", line)
 	}
-	return text + "\n" + r.assumptions() + "\n" + r.table() + "\n" + wrapWords("", r.conclusion())
+	text += "\n" + r.assumptions() + "\n" + r.table() + "\n"
+	return text + r.describeNamespaceRisk() + wrapWords("", r.conclusion())
 }
 
 func (r estimateReport) assumptions() string {
@@ -77,6 +78,17 @@ func (r estimateReport) table() string {
 		b.WriteString("* Waits for new hardware, because the other nodes cannot hold all blocks.\n")
 	}
 	return b.String()
+}
+
+// describeNamespaceRisk returns a line with the risk of losing the namespace, which the table omits.
+func (r estimateReport) describeNamespaceRisk() string {
+	risk := r.Namespace
+	text := fmt.Sprintf("%s with one copy, %s by default",
+		report.FormatRisk(risk.OneCopy), report.FormatRisk(risk.Default))
+	if risk.HAFits {
+		text += fmt.Sprintf(", %s with HA", report.FormatRisk(risk.HA))
+	}
+	return wrapWords("Namespace risk: ", text+".")
 }
 
 func formatOverhead(ratio float64) string { return fmt.Sprintf("%.2fx", ratio) }

@@ -11,8 +11,9 @@ import (
 // Comparison holds the estimates of several schemes on the same cluster. It is not safe for
 // concurrent use.
 type Comparison struct {
-	Cluster Cluster
-	Schemes []SchemeEstimate
+	Cluster   Cluster
+	Schemes   []SchemeEstimate
+	Namespace NamespaceRisk // the same for all schemes
 }
 
 // SchemeEstimate is the estimate of one scheme.
@@ -34,7 +35,7 @@ func (c Cluster) CompareSchemes(schemes []result.Scheme, dataPerParity int) *Com
 	// The NameNode forms narrower parity groups if it has too few DataNodes.
 	dataPerParity = min(dataPerParity, max(2, c.Nodes-1))
 
-	comparison := &Comparison{Cluster: c}
+	comparison := &Comparison{Cluster: c, Namespace: c.EstimateNamespaceRisk()}
 	for _, scheme := range schemes {
 		row := SchemeEstimate{Scheme: scheme, Layout: scheme.Layout(dataPerParity)}
 		var err error

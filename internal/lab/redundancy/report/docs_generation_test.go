@@ -43,7 +43,7 @@ func TestRedundancyDocIsUpToDate(t *testing.T) {
 		}
 	}
 
-	rates, contrast := r.failureRatesTable(), r.contrastTable()
+	rates, contrast, namespace := r.failureRatesTable(), r.contrastTable(), r.namespaceRiskTable()
 	sections := map[string]string{
 		"protection":       formatMarkdownTable(protection),
 		"protection note":  wrap(protection.Note),
@@ -54,12 +54,13 @@ func TestRedundancyDocIsUpToDate(t *testing.T) {
 		"recommendations":  recommendations,
 		"rates":            formatMarkdownTable(rates) + "\n" + wrap(rates.Note),
 		"contrast":         formatMarkdownTable(contrast) + "\n" + wrap(contrast.Note),
+		"namespace":        formatMarkdownTable(namespace) + "\n" + wrap(namespace.Note),
 		"node losses":      formatMarkdownTable(r.expectedLossTables()[1]),
 	}
 	require.NotContains(t, fmt.Sprint(performance.Rows), busyMark, "the run must be recorded on an idle machine")
 	requireSectionsUpToDate(t, "README.md", sections, "overview")
 	requireSectionsUpToDate(t, "docs/concepts/redundancy.md", sections, "equal cost", "recommendations", "protection",
-		"protection note", "contrast", "performance", "performance note", "node losses")
+		"protection note", "contrast", "namespace", "performance", "performance note", "node losses")
 	requireSectionsUpToDate(t, "docs/concepts/reliability-model.md", sections, "rates")
 	requireSectionsUpToDate(t, "docs/guides/erasure-coding.md", sections, "recommendations")
 

@@ -48,6 +48,38 @@ func (r *Report) fleetDurabilityTable() Table {
 	return table
 }
 
+// namespaceRiskTable returns the risk of losing the namespace on the modeled cluster. The risk
+// depends mostly on what all copies share, so one machine and one rack are shown for comparison.
+func (r *Report) namespaceRiskTable() Table {
+	table := Table{
+		Name:  "namespace",
+		Title: "Annual risk of losing the namespace",
+		Head:  []string{"cluster", "one copy", "default", "high availability"},
+		Note: "By default, up to three DataNodes keep a copy of the name directory. " +
+			"A restore from them is needed as often as one copy is lost, and may lose the last second of changes. " +
+			"High availability has three NameNodes, in different racks if possible.",
+	}
+
+	addRow := func(name string, nodes, racks int) {
+		cluster := r.Fleet.Cluster
+		cluster.Nodes, cluster.Racks = nodes, racks
+		risk := cluster.EstimateNamespaceRisk()
+		table.Rows = append(table.Rows, []string{
+			name, FormatRisk(risk.OneCopy), FormatRisk(risk.Default), formatIf(risk.HAFits, FormatRisk(risk.HA)),
+		})
+	}
+
+	nodes, racks := r.Fleet.Cluster.Nodes, r.Fleet.Cluster.Racks
+	addRow("1 node", 1, 1)
+	if nodes > 1 {
+		addRow(fmt.Sprintf("%d nodes in 1 rack", nodes), nodes, 1)
+	}
+	if racks > 1 {
+		addRow(fmt.Sprintf("%d nodes in %d racks", nodes, racks), nodes, racks)
+	}
+	return table
+}
+
 // failureRatesTable returns the assumed failure rates with their plausible ranges and sources.
 func (r *Report) failureRatesTable() Table {
 	table := Table{

@@ -136,7 +136,9 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		Facts: r.describeModeledCluster(),
 		Text:  "The model has the cluster of this run, with full-size hardware.",
 	}
-	add(model, content.lookupTables("fleet", "rates", "contrast", "assumptions"), content.lookupCharts("danger"))
+	add(model,
+		content.lookupTables("fleet", "namespace", "rates", "contrast", "assumptions"),
+		content.lookupCharts("danger"))
 
 	return p.writeHTML(w)
 }

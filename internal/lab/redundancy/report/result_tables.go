@@ -23,7 +23,7 @@ const emptyCell = "-" // marks a value that is not measured or not applicable
 
 // Tables returns all tables in report order.
 func (r *Report) Tables() []Table {
-	all := append(r.benchmarkTables(), r.fleetDurabilityTable(), r.failureRatesTable())
+	all := append(r.benchmarkTables(), r.fleetDurabilityTable(), r.namespaceRiskTable(), r.failureRatesTable())
 	if r.explainMissingVerdict() == "" { // this table names winners
 		all = append(all, newEqualCostTable(r.Fleet))
 	}

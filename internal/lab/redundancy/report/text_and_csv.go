@@ -257,6 +257,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 	for _, e := range r.listEstimates() {
 		writeFleetCSV(e, put)
 	}
+	writeNamespaceCSV(r.Fleet.Namespace, put)
 
 	out.Flush()
 	if err := out.Error(); err != nil {
@@ -352,6 +353,15 @@ func writeSchemeCSV(part string, s *result.SchemeResult, put csvRowWriter) {
 			put(part, name, of, "predicted lost bytes", float64(fault.PredictedBytes), "bytes")
 		}
 		put(part, name, of, "wrong bytes", float64(fault.Survived.WrongBytes), "bytes")
+	}
+}
+
+func writeNamespaceCSV(risk fleet.NamespaceRisk, put csvRowWriter) {
+	const quantity = "annual risk of losing the namespace"
+	put("fleet", "", "one copy", quantity, risk.OneCopy, "share")
+	put("fleet", "", "default", quantity, risk.Default, "share")
+	if risk.HAFits {
+		put("fleet", "", "high availability", quantity, risk.HA, "share")
 	}
 }
 
