@@ -9,7 +9,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,6 +43,7 @@ func parseKubernetesObjects(t *testing.T, file string) map[string]any {
 		into, ok := map[string]any{
 			"ConfigMap": &core.ConfigMap{}, "Service": &core.Service{}, "StatefulSet": &apps.StatefulSet{},
 			"PodDisruptionBudget": &policy.PodDisruptionBudget{}, "NetworkPolicy": &networking.NetworkPolicy{},
+			"Pod": &core.Pod{},
 		}[head.Kind]
 		if !ok {
 			t.Fatalf("%s: %s has the kind %q", file, head.Metadata.Name, head.Kind)
@@ -94,6 +97,35 @@ func TestExternalServicesReachEveryNameNode(t *testing.T) {
 			if !strings.Contains(settings, "redoubt.external.address</name><value>"+address) {
 				t.Errorf("cluster%s: the external port does not listen on %s", suffix, address)
 			}
+		}
+	}
+}
+
+// The pod that restores the namespace repeats parts of cluster.yaml, and must keep up with them.
+func TestRecoverPodMatchesTheCluster(t *testing.T) {
+	cluster := parseKubernetesObjects(t, deployDir+"/kubernetes/cluster.yaml")
+	nameNode := cluster["StatefulSet namenode"].(*apps.StatefulSet).Spec
+	dataNodes := cluster["StatefulSet datanode"].(*apps.StatefulSet).Spec
+	pod := parseKubernetesObjects(t, deployDir+"/kubernetes/recover/pod.yaml")["Pod recover"].(*core.Pod).Spec
+
+	if !reflect.DeepEqual(pod.SecurityContext, nameNode.Template.Spec.SecurityContext) {
+		t.Error("the pod does not run as the NameNode's user")
+	}
+	claim := nameNode.VolumeClaimTemplates[0].Name + "-namenode-0"
+	if pod.Volumes[0].PersistentVolumeClaim.ClaimName != claim {
+		t.Errorf("the pod does not mount the claim %s", claim)
+	}
+	for _, mount := range pod.Containers[0].VolumeMounts {
+		isSame := func(m core.VolumeMount) bool { return m.Name == mount.Name && m.MountPath == mount.MountPath }
+		if !slices.ContainsFunc(nameNode.Template.Spec.Containers[0].VolumeMounts, isSame) {
+			t.Errorf("the NameNode does not mount %s at %s", mount.Name, mount.MountPath)
+		}
+	}
+
+	args := strings.Join(pod.Containers[0].Args, " ")
+	for i := range *dataNodes.Replicas {
+		if host := fmt.Sprintf("datanode-%d.%s", i, dataNodes.ServiceName); !strings.Contains(args, host) {
+			t.Errorf("the pod does not ask %s for its copy", host)
 		}
 	}
 }
