@@ -6,6 +6,8 @@
 #
 # Clients on the host use hdfs://localhost:8021. The cluster does not authenticate its users, so
 # that port is published only on the loopback interface.
+#
+# If the NameNode's volume is lost, keep the others, and see "Restore the namespace" in that guide.
 name: redoubt
 services:
   namenode:

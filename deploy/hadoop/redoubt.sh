@@ -6,8 +6,9 @@
 # The scripts still manage users, daemons and PID files, but start fs in place of java. All other
 # commands, including the HttpFS gateway, are clients and remain Hadoop's.
 #
-# The Secondary NameNode only idles, and keeps no copy of the metadata. To keep one, add an empty
-# directory on another disk to dfs.namenode.name.dir.
+# The Secondary NameNode only idles. Instead, the DataNodes keep copies of the namespace, which
+# "hdfs namenode -recover --from DATANODE" restores. With Kerberos, they do so only if you set
+# redoubt.namenode.namespace.copies.
 
 # redoubt_replace_server SERVER ARG... makes the hdfs script run Redoubt's version of SERVER.
 redoubt_replace_server() {

@@ -24,7 +24,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: No NameNode is active
-          description: Check the NameNode's log. If it reports corrupt name directories, "namenode recover" shows the possible repairs.
+          description: Check the NameNode's log. If its name directories are lost or corrupt, "namenode recover --from DATANODE:9867" restores a DataNode's copy. Without one, "namenode recover" shows the possible repairs.
       - alert: HDFSSafeMode
         expr: redoubt_namenode_safe_mode == 1 and on (instance) redoubt_namenode_active == 1
         for: 10m
