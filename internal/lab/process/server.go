@@ -45,7 +45,13 @@ func RunServer(ctx context.Context, env *cli.Env, args []string) int {
 		app.Stdin = env.Stdin
 		app.Stdout = env.Stdout
 		app.Stderr = env.Stderr
-		app.LookupEnv = noEnv
+		// The DataNodes serve their copies of the namespace only to the user that they run as.
+		app.LookupEnv = func(name string) (string, bool) {
+			if name == "HADOOP_USER_NAME" {
+				return env.User, true
+			}
+			return "", false
+		}
 		return app.Run(ctx, args[1:])
 	}
 

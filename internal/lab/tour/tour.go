@@ -88,6 +88,7 @@ func (t *tour) run(ctx context.Context, dir string) error {
 		{"A block is corrupted on disk", t.corruptReplica},
 		{"A node of a RAID-5 parity group dies", t.killDataNodeOfParityGroup},
 		{"The NameNode dies in the middle of writes", t.killNameNode},
+		{"The NameNode's disk is lost", t.loseNameDir},
 		{"The active NameNode of an HA cluster dies", t.killActiveNameNode},
 	}
 

@@ -37,9 +37,10 @@ func TestTourRunsEndToEnd(t *testing.T) {
 	require.NoError(t, err, "%s", text)
 	output := strings.Join(strings.Fields(string(text)), " ") // the tour wraps its lines
 	require.Contains(t, output, "No acknowledged data was lost.")
-	require.Equal(t, 11, strings.Count(output, "every acknowledged byte is intact"), output)
+	require.Equal(t, 12, strings.Count(output, "every acknowledged byte is intact"), output)
 	for _, word := range []string{"parity blocks", "failed over to another replica", "switches to its spare automatically",
-		"reported and replaced", "only parity", "replayed its edit log", "were read back from the new one"} {
+		"reported and replaced", "only parity", "replayed its edit log", "namenode recover --from",
+		"were read back from the new one"} {
 		require.Contains(t, output, word)
 	}
 	require.NoError(t, filepath.WalkDir(cluster, func(path string, d fs.DirEntry, err error) error {
