@@ -107,14 +107,13 @@ func (f *copyFinder) listChoices(ctx context.Context, places []string, out io.Wr
 
 	var choices []copyChoice
 	var problems []error
+	var withoutCopy []string
 	for _, place := range places {
 		copies, err := f.listCopies(ctx, place)
-		if len(copies) == 0 && err == nil {
-			err = errors.New("it has no copy of the namespace. At most three DataNodes keep one by default, " +
-				"so name all of them, separated by commas")
-		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", place, err))
+		} else if len(copies) == 0 {
+			withoutCopy = append(withoutCopy, place)
 		}
 
 		for _, found := range copies {
@@ -127,6 +126,10 @@ func (f *copyFinder) listChoices(ctx context.Context, places []string, out io.Wr
 		}
 	}
 
+	if len(choices) == 0 && len(withoutCopy) > 0 {
+		problems = append(problems, fmt.Errorf("%s: no copy of the namespace. By default, only three DataNodes "+
+			"keep one, so name all DataNodes, separated by commas", strings.Join(withoutCopy, ", ")))
+	}
 	if len(choices) == 0 {
 		return nil, fmt.Errorf("found nothing to restore, so nothing was changed:\n%w", errors.Join(problems...))
 	}

@@ -92,7 +92,7 @@ func TestRecoverFromExplainsUnusableSources(t *testing.T) {
 	for from, want := range map[string]string{
 		"":                    "--from needs the address of a DataNode, or a directory",
 		unusedAddr:            "If the DataNode has exited, start it again",
-		t.TempDir():           "it has no copy of the namespace",
+		t.TempDir():           "no copy of the namespace",
 		nameDir + "-mistyped": nameDir + "-mistyped",
 		"raid5:/a,/b,/c":      "only its DataNode can read an array",
 	} {
