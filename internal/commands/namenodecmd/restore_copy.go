@@ -94,7 +94,7 @@ type copyFinder struct {
 
 func (f *copyFinder) close() {
 	for _, client := range f.clients {
-		client.Close()
+		_ = client.Close() // no call is in progress
 	}
 }
 

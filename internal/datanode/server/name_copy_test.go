@@ -52,7 +52,7 @@ func TestOnlyCopiesAreServedBeforeTheNameNodeResponds(t *testing.T) {
 		require.NoError(t, err)
 		nameNode := &hadooprpc.Server{}
 		control.HandleNameNodeProtocol(nameNode, &fakeNameNode{})
-		go nameNode.Serve(l)
+		go func() { _ = nameNode.Serve(l) }() // it ends when the test closes the server
 		defer nameNode.Close()
 		require.NoError(t, <-answered)
 	})

@@ -72,7 +72,7 @@ func (t *tour) findCurrentFollowers(ctx context.Context, dataNodes []*process.Se
 	for _, dataNode := range dataNodes {
 		client := control.NewNameCopyClient(control.ClientConfig{Addr: dataNode.RPCAddr, User: cli.EffectiveUser()})
 		reply, err := client.ListNameCopies(ctx)
-		client.Close()
+		_ = client.Close() // the call has ended
 		if err != nil {
 			return nil, err
 		}
