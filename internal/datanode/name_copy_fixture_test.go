@@ -102,6 +102,7 @@ func (d *fakeNameDir) ReadNameFile(_ context.Context, req *protocol.NameFileRequ
 
 // copyTo stores a copy in dir.
 func (d *fakeNameDir) copyTo(fs vfs.FS, dir string) {
+	require.NoError(d.t, fs.MkdirAll(dir))
 	c, err := namecopy.Open(namecopy.Dir{FS: fs, Path: dir}, nil)
 	require.NoError(d.t, err)
 	require.NoError(d.t, c.Pull(d.t.Context(), d, d.describe()))

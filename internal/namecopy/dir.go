@@ -99,6 +99,14 @@ func ListDirsOfVolume(fs vfs.FS, volumeDir string) (dirs []Dir, err error) {
 	return dirs, err
 }
 
+// create creates the directory, but not its parent: the volume may have been wiped or unmounted.
+func (d Dir) create() error {
+	if _, err := d.FS.Stat(path.Dir(d.Path)); err != nil {
+		return err
+	}
+	return d.FS.MkdirAll(d.Path)
+}
+
 // SetAsideAt returns when the copy was set aside, in Unix ms, or 0 if it was not.
 func (d Dir) SetAsideAt() int64 {
 	suffix, isSetAside := strings.CutPrefix(path.Base(d.Path), DirName+".")

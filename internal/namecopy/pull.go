@@ -65,7 +65,7 @@ func Open(dir Dir, checkSpace func(bytes int64) error) (*Copy, error) {
 		// then return, and it needs the files that are about to be removed.
 		err = dir.FS.SyncDir(dir.Path)
 	case errors.Is(err, iofs.ErrNotExist):
-		err = dir.FS.MkdirAll(dir.Path)
+		err = dir.create()
 	}
 	if err != nil {
 		return nil, err
@@ -91,6 +91,9 @@ func (c *Copy) Pull(ctx context.Context, src Source, from *protocol.NameCopy) er
 	if err := checkListing(from); err != nil {
 		return err
 	}
+	if err := c.checkFilesExist(); err != nil {
+		return err
+	}
 	c.mu.Lock()
 	old, isCorrupt := c.described, c.isCorrupt
 	c.mu.Unlock()
@@ -114,6 +117,24 @@ func (c *Copy) Pull(ctx context.Context, src Source, from *protocol.NameCopy) er
 		return p.restartFromImage()
 	}
 	return err
+}
+
+// checkFilesExist marks the copy as corrupt if somebody has removed a part of it. An idle copy would
+// otherwise count as current until it is next verified.
+func (c *Copy) checkFilesExist() error {
+	described := c.Describe()
+	if described == nil {
+		return nil
+	}
+
+	for _, file := range append(listFiles(described), protocol.NameFile{Name: ManifestName}) {
+		_, err := c.dir.FS.Stat(path.Join(c.dir.Path, file.Name))
+		if errors.Is(err, iofs.ErrNotExist) {
+			c.markCorruptIfListed(file.Name)
+			return c.dir.create()
+		}
+	}
+	return nil
 }
 
 // isLogUnusable reports whether err means that a part of the source's edit log is purged, corrupt or

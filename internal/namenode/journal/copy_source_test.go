@@ -342,6 +342,26 @@ func TestCorruptCopyIsFetchedAgain(t *testing.T) {
 	}
 }
 
+func TestIdleFollowerReplacesRemovedFiles(t *testing.T) {
+	source := recordSourceStates(t)[8]
+	disk := newDiskWithCopy(t, source)
+	dir := namecopy.Dir{FS: disk, Path: copyPath}
+	follower, err := namecopy.Open(dir, nil)
+	require.NoError(t, err)
+	entries, err := disk.ReadDir(copyPath)
+	require.NoError(t, err)
+
+	for _, entry := range entries {
+		require.NoError(t, disk.Remove(path.Join(copyPath, entry.Name)))
+		require.NoError(t, follower.Pull(background, source, source.listing))
+		require.Equal(t, source.edits, mustLoadCopy(t, disk, entry.Name))
+	}
+
+	require.NoError(t, dir.Remove())
+	require.NoError(t, follower.Pull(background, source, source.listing))
+	require.Equal(t, source.edits, mustLoadCopy(t, disk))
+}
+
 func TestFrozenFollowerDelaysNothingAndCostsNoSync(t *testing.T) {
 	runWorkload := func(j *Journal) {
 		for n := uint64(10); n < 40; n += 10 {
