@@ -173,9 +173,12 @@ func newFinalizedSegment(first, last dfs.TxID, size int64) editlog.Segment {
 // addLaterEdits extends the namespace as far as the files of the old directories lead on from it.
 // It returns the last transaction of that history which they show to have been durable.
 func (f *fetchedNamespace) addLaterEdits(old []*dirScan) (lastDurable dfs.TxID, err error) {
-	// The DataNodes may hold blocks of any history of the cluster, so no ID may be issued again.
+	// The DataNodes may have served any history of the cluster. None of its IDs may be issued again,
+	// and they would refuse a NameNode with a lower epoch.
+	var newestEpoch uint64
 	old = slices.DeleteFunc(old, func(s *dirScan) bool { return s.cluster != f.cluster })
 	for _, scan := range old {
+		newestEpoch = max(newestEpoch, scan.newestEpoch())
 		if scan.mark != nil {
 			f.mark.floors = f.mark.floors.fieldwiseMax(scan.mark.floors)
 		}
@@ -201,6 +204,9 @@ func (f *fetchedNamespace) addLaterEdits(old []*dirScan) (lastDurable dfs.TxID, 
 		if copied < start.first && start.first <= f.mark.durable {
 			f.mark.starts = append(f.mark.starts, start)
 		}
+	}
+	if newestEpoch > f.mark.lastEpoch() {
+		f.mark.starts = append(f.mark.starts, epochStart{epoch: NextEpoch(newestEpoch), first: f.mark.durable + 1})
 	}
 	return hist.lastDurable, nil
 }

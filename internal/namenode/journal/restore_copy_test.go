@@ -171,7 +171,7 @@ func TestRestoreFillsMissingAndReformattedDirs(t *testing.T) {
 	}
 }
 
-func TestRestoreKeepsHighestFloorsOfAnyHistory(t *testing.T) {
+func TestRestoreExceedsFloorsAndEpochsOfAnyHistory(t *testing.T) {
 	states := recordForkedStates(t)
 	copied, diverged := *states[8], states[len(sourceScript)+1]
 	copied.listing = new(*copied.listing)
@@ -188,6 +188,7 @@ func TestRestoreKeepsHighestFloorsOfAnyHistory(t *testing.T) {
 	mark, err = readLogWatermarkFile(disk, "/a/current", cluster)
 	require.NoError(t, err)
 	require.Equal(t, Floors{BlockID: 700, GenStamp: 900}, mark.floors)
+	require.Greater(t, mark.lastEpoch(), diverged.listing.LastEpoch())
 }
 
 func TestFailedRestoreChangesNothing(t *testing.T) {
