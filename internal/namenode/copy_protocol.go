@@ -36,10 +36,9 @@ func (n *NameNode) orderNameCopy(
 	if req.NameCopy.HasCopy {
 		history = n.describeHistory()
 	}
-	isNewer := history != nil && !history.Includes(req.NameCopy.Position)
-	if isNewer && phase != copiesSettled {
+	if history != nil && phase != copiesSettled {
 		if node := n.blocks.Node(req.UUID); node != nil {
-			n.safeMode.RecordNewerCopy(ipcAddr(node))
+			n.safeMode.RecordCopy(ipcAddr(node), !history.Includes(req.NameCopy.Position))
 		}
 	}
 

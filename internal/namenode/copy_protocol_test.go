@@ -97,8 +97,10 @@ func TestOlderNameNodeKeepsAndNamesNewerCopy(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, tc.SafeModeText(), "namenode recover --from HOST:PORT")
 
-		require.Equal(t, protocol.NameCopyKeep, witness.reportCopy(newer))
 		require.Equal(t, protocol.NameCopyKeep, tc.nodes[1].reportCopy(continued))
+		require.Regexp(t, `have no further edits.*forceExit`, tc.SafeModeText())
+
+		require.Equal(t, protocol.NameCopyKeep, witness.reportCopy(newer))
 		require.Regexp(t, `stop the NameNode, and run namenode recover --from 10\.0\.0\.1:9867 .*forceExit`,
 			tc.SafeModeText())
 	}, withCopies(3))

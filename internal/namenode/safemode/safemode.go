@@ -53,7 +53,8 @@ type Mode struct {
 	ended           time.Time     // when startup safe mode ended, or zero
 	lastCounts      Counts
 	forceExitReason string       // why safe mode needs "-safemode forceExit", or ""
-	newerCopies     []string     // see RecordNewerCopy; sorted
+	newerCopies     []string     // see RecordCopy; sorted
+	hasSeenCopy     bool         // see RecordCopy
 	loggedStage     startupStage // last startup stage reported in the server log
 }
 
@@ -188,7 +189,7 @@ func (m *Mode) LeaveIfThresholdsMet(counts Counts, now time.Time) bool {
 		return false
 	}
 
-	m.startup = false
+	m.startup, m.hasSeenCopy = false, false
 	m.ended = time.Now()
 	m.advanceExtensionLocked(now)
 	m.updateSafeModeFlagLocked()
@@ -260,7 +261,7 @@ func (m *Mode) Leave() {
 	m.manual = false
 	m.startup = false
 	m.setExtendedLocked(false)
-	m.forceExitReason, m.newerCopies = "", nil
+	m.forceExitReason, m.newerCopies, m.hasSeenCopy = "", nil, false
 	m.updateSafeModeFlagLocked()
 }
 
@@ -301,12 +302,15 @@ func (m *Mode) NewAwaitingReportsError(path, msg string) error {
 // maxNewerCopies is the number of DataNodes that ForceExitAdvice names.
 const maxNewerCopies = 10
 
-// RecordNewerCopy notes the IPC address of a DataNode whose copy of the namespace has edits that
-// this NameNode lacks. Leave forgets it.
-func (m *Mode) RecordNewerCopy(addr string) {
+// RecordCopy notes the IPC address of a DataNode that has a copy of the namespace, and whether that
+// has edits which this NameNode lacks. It matters only while safe mode lasts.
+func (m *Mode) RecordCopy(addr string, isNewer bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if i, isKnown := slices.BinarySearch(m.newerCopies, addr); !isKnown && len(m.newerCopies) < maxNewerCopies {
+	m.hasSeenCopy = true
+
+	i, isKnown := slices.BinarySearch(m.newerCopies, addr)
+	if isNewer && !isKnown && len(m.newerCopies) < maxNewerCopies {
 		m.newerCopies = slices.Insert(m.newerCopies, i, addr)
 	}
 }
@@ -328,13 +332,20 @@ func (m *Mode) forceExitAdviceLocked() string {
 		return check + "Only if the newer directory is lost, " + giveUp
 	}
 
-	restore := "A DataNode may have a newer copy of the namespace. To restore it, stop the NameNode, " +
-		"and run namenode recover --from HOST:PORT with the DataNode's IPC address. "
-	if len(m.newerCopies) > 0 {
-		restore = "DataNodes have a newer copy of the namespace. To restore it, stop the NameNode, " +
-			"and run namenode recover --from " + strings.Join(m.newerCopies, ",") + " with the NameNode's settings. "
+	switch {
+	case len(m.newerCopies) > 0:
+		return "DataNodes have a copy of the namespace with edits that this NameNode lacks. " +
+			"To restore it, stop the NameNode, and run namenode recover --from " +
+			strings.Join(m.newerCopies, ",") + " with the NameNode's settings. " +
+			"If you have just restored another copy on purpose, or don't need the newer namespace, " + giveUp
+	case m.hasSeenCopy:
+		return "The copies of the namespace on the live DataNodes have no further edits, " +
+			"so namenode recover --from cannot bring more back from them. " +
+			"If another NameNode or disk has the newer name directory, use that. Otherwise, " + giveUp
 	}
-	return check + restore + "Only if the newer directory is lost, and no copy has more, " + giveUp
+	return check + "A DataNode may have a newer copy of the namespace. To restore it, stop the NameNode, " +
+		"and run namenode recover --from HOST:PORT with the IPC addresses of all DataNodes. " +
+		"Only if the newer directory is lost, and no copy has more, " + giveUp
 }
 
 // StatusMessage describes why safe mode is on and what will end it.
