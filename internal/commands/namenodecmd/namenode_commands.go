@@ -35,6 +35,10 @@ func New(started func(*server.Server)) *program.App {
 		Reads:    config.NameNode,
 		Load:     nnconfig.Load,
 		RunFlags: []string{"-rollingupgrade"},
+		Replaced: map[string]string{
+			"-importcheckpoint": "To restore the namespace from a DataNode's copy, run: namenode recover --from " +
+				anyDataNode + "\n" + anyDataNodeNote,
+		},
 		Commands: []program.Command{
 			{Name: "format", Summary: "format the name directories of a new cluster", Run: runFormat},
 			{Name: "import", Summary: "convert the name directory of a Hadoop NameNode", Run: runImport},

@@ -49,6 +49,8 @@ type App struct {
 	Load     func(site.Sources) (*config.Conf, error)
 	Commands []Command
 	RunFlags []string // Hadoop's startup options, in lower case, that imply the command "run"
+	// Replaced says what to do instead of some of Hadoop's startup options, given in lower case.
+	Replaced map[string]string
 
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
@@ -124,6 +126,10 @@ func (a *App) dispatch(ctx context.Context, args []string) int {
 	}
 	if slices.Contains(a.RunFlags, strings.ToLower(args[0])) {
 		return a.dispatch(ctx, append([]string{"run"}, args...))
+	}
+	if advice, ok := a.Replaced[strings.ToLower(args[0])]; ok {
+		fmt.Fprintf(a.Stderr, "%s: %s is not supported. %s\n", a.InvocationName(), args[0], advice)
+		return ExitUsage
 	}
 
 	// The command is unknown. Suggest a similar one, or else list them all.
