@@ -71,7 +71,7 @@ func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 const (
 	anyDataNode     = "HOST:PORT"
 	anyDataNodeNote = "(HOST:PORT is the IPC address of a running DataNode, with port 9867 by default. " +
-		"List several with commas.)"
+		"To get the newest copy, list all DataNodes, separated by commas.)"
 )
 
 // formatRestoreAdvice says how to restore the namespace from the given DataNodes or volumes, or from

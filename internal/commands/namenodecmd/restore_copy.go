@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"redoubt/dfs"
@@ -28,13 +29,20 @@ import (
 // This file implements "namenode recover --from". It lists the copies of the namespace on the given
 // DataNodes and volumes, and lets journal.Repairer restore the chosen one.
 
-// copyResponseTimeout limits the wait for a DataNode, which may have to open its arrays first.
-const copyResponseTimeout = 2 * time.Minute
+const (
+	// copyResponseTimeout limits the wait for a DataNode, which may have to open its arrays first.
+	copyResponseTimeout = 2 * time.Minute
+	// stragglerTimeout limits that wait once another place has a copy. The accident that has taken
+	// the NameNode may have taken a DataNode too.
+	stragglerTimeout = 10 * time.Second
+	// waitNoticeDelay is the time after which the user is told who has not responded.
+	waitNoticeDelay = 2 * time.Second
+)
 
 // foundCopy is one copy of the namespace.
 type foundCopy struct {
 	*protocol.NameCopy
-	place  string // the DataNode or the directory, as the user has named it
+	place  string // the DataNode's address, or the copy's directory
 	source namecopy.Source
 }
 
@@ -72,8 +80,12 @@ func (t offlineTool) RestoreCopy(
 		choiceID = journal.PromptForChoice(in, t.Out)
 	}
 	if choiceID == "" {
+		var holders []string
+		for _, found := range choices[0].copies {
+			holders = append(holders, found.place)
+		}
 		fmt.Fprintf(t.Out, "Nothing was changed. To restore the first copy, run: %s --from %s --choice %s\n",
-			t.formatCommand("recover"), shellquote.Quote(strings.Join(places, ",")), choices[0].id)
+			t.formatCommand("recover"), shellquote.Quote(strings.Join(slices.Compact(holders), ",")), choices[0].id)
 		return journal.ErrNothingChosen
 	}
 
@@ -87,12 +99,16 @@ func (t offlineTool) RestoreCopy(
 
 // copyFinder collects the copies on DataNodes and in directories.
 type copyFinder struct {
-	conf    *config.Conf
-	fs      vfs.FS
+	conf *config.Conf
+	fs   vfs.FS
+
+	mu      sync.Mutex
 	clients []*control.NameCopyClient
 }
 
 func (f *copyFinder) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for _, client := range f.clients {
 		_ = client.Close() // no call is in progress
 	}
@@ -105,11 +121,16 @@ func (f *copyFinder) listChoices(ctx context.Context, places []string, out io.Wr
 		return nil, dfs.Errorf(dfs.IllegalArgument, "--from needs the address of a DataNode, or a directory")
 	}
 
+	listings := awaitListings(ctx, places, f.listCopies, out)
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+
 	var choices []copyChoice
 	var problems []error
 	var withoutCopy []string
-	for _, place := range places {
-		copies, err := f.listCopies(ctx, place)
+	for i, place := range places {
+		copies, err := listings[i].copies, listings[i].err
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", place, err))
 		} else if len(copies) == 0 {
@@ -118,17 +139,18 @@ func (f *copyFinder) listChoices(ctx context.Context, places []string, out io.Wr
 
 		for _, found := range copies {
 			id := formatCopyID(found.NameCopy)
-			i := slices.IndexFunc(choices, func(c copyChoice) bool { return c.id == id })
-			if i < 0 {
-				i, choices = len(choices), append(choices, copyChoice{id: id})
+			k := slices.IndexFunc(choices, func(c copyChoice) bool { return c.id == id })
+			if k < 0 {
+				k, choices = len(choices), append(choices, copyChoice{id: id})
 			}
-			choices[i].copies = append(choices[i].copies, found)
+			choices[k].copies = append(choices[k].copies, found)
 		}
 	}
 
 	if len(choices) == 0 && len(withoutCopy) > 0 {
 		problems = append(problems, fmt.Errorf("%s: no copy of the namespace. By default, only three DataNodes "+
-			"keep one, so name all DataNodes, separated by commas", strings.Join(withoutCopy, ", ")))
+			"keep one, so name all DataNodes, separated by commas. For the disks of a RAID-5 array, name "+
+			"their running DataNode", strings.Join(withoutCopy, ", ")))
 	}
 	if len(choices) == 0 {
 		return nil, fmt.Errorf("found nothing to restore, so nothing was changed:\n%w", errors.Join(problems...))
@@ -137,6 +159,61 @@ func (f *copyFinder) listChoices(ctx context.Context, places []string, out io.Wr
 		fmt.Fprintf(out, "WARNING: %v\n", problem)
 	}
 	return choices, nil
+}
+
+// copyListing is the result of listing one place.
+type copyListing struct {
+	copies []foundCopy
+	err    error
+}
+
+var errNoResponse = errors.New("it does not respond, so any copy there is not offered")
+
+// awaitListings lists all places at once, and returns the results in the same order.
+func awaitListings(
+	ctx context.Context, places []string, list func(context.Context, string) ([]foundCopy, error), out io.Writer,
+) []copyListing {
+	ctx, cancel := context.WithTimeout(ctx, copyResponseTimeout)
+	defer cancel()
+
+	type response struct {
+		index int
+		copyListing
+	}
+	responses := make(chan response, len(places))
+	listings := make([]copyListing, len(places))
+	for i, place := range places {
+		listings[i].err = errNoResponse
+		go func() {
+			if copies, err := list(ctx, place); ctx.Err() == nil {
+				responses <- response{i, copyListing{copies, err}}
+			}
+		}()
+	}
+
+	notice := time.After(waitNoticeDelay)
+	var stragglersDue <-chan time.Time
+	for awaited := len(places); awaited > 0; {
+		select {
+		case r := <-responses:
+			listings[r.index] = r.copyListing
+			awaited--
+			if len(r.copies) > 0 && stragglersDue == nil {
+				stragglersDue = time.After(stragglerTimeout)
+			}
+		case <-notice:
+			for i, place := range places {
+				if errors.Is(listings[i].err, errNoResponse) {
+					fmt.Fprintf(out, "Waiting for %s\n", place)
+				}
+			}
+		case <-stragglersDue:
+			return listings
+		case <-ctx.Done():
+			return listings
+		}
+	}
+	return listings
 }
 
 // formatCopyID names a state of a namespace. The hash tells clusters and histories apart.
@@ -199,11 +276,11 @@ func (f *copyFinder) listCopiesOnDataNode(ctx context.Context, addr string) (cop
 		Auth:            auth,
 		ResponseTimeout: copyResponseTimeout,
 	})
+	f.mu.Lock()
 	f.clients = append(f.clients, client)
+	f.mu.Unlock()
 
-	listCtx, cancel := context.WithTimeout(ctx, copyResponseTimeout)
-	defer cancel()
-	reply, err := client.ListNameCopies(listCtx)
+	reply, err := client.ListNameCopies(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%w\n%s", err, adviseOnDataNodeError(err))
 	}
@@ -285,6 +362,10 @@ func (t offlineTool) printCopyChoices(
 			first.Cluster.ClusterID, first.TxID, formatMillis(first.EditedAt))
 		fmt.Fprintf(t.Out, "    from: %s\n", strings.Join(places, ", "))
 		fmt.Fprintf(t.Out, "    loses: %s\n", describeRestoreLoss(first.NameCopy, existing, isIntact))
+		if first.SetAsideAt != 0 {
+			fmt.Fprintln(t.Out, "    caution: blocks that the cluster has deleted since then stay lost. "+
+				"The rollback of an upgrade deletes all that were written during the upgrade")
+		}
 	}
 }
 
@@ -366,7 +447,7 @@ func (t offlineTool) loadRestoredNamespace(
 		fmt.Fprintln(t.Out, "The upgrade in progress can no longer be rolled back: a copy has no rollback image.")
 	}
 
-	fmt.Fprintf(t.Out, "Start the NameNode (%s), and any DataNode that has exited.\n", t.formatCommand("run"))
+	fmt.Fprintln(t.Out, "Start the NameNode or the minicluster as usual, and any DataNode that has exited.")
 	fmt.Fprintf(t.Out, "If the DataNodes have seen later changes, the NameNode stays in safe mode, and fs status "+
 		"says how to go on. In that case, %s.\n", journal.ReopenedBlocksAdvice)
 	return nil

@@ -1,6 +1,7 @@
 package namenodecmd
 
 import (
+	"context"
 	"io/fs"
 	"net"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -101,6 +103,33 @@ func TestRecoverFromExplainsUnusableSources(t *testing.T) {
 		require.Contains(t, errText, want)
 		require.NoDirExists(t, nameDir)
 	}
+}
+
+func TestImportCheckpointNamesRecoverFrom(t *testing.T) {
+	code, _, errText := runCommand(t, nil, "-importCheckpoint")
+	require.Equal(t, 2, code)
+	require.Contains(t, errText, "namenode recover --from HOST:PORT")
+}
+
+func TestFrozenDataNodeDelaysTheOfferOnlyBriefly(t *testing.T) {
+	list := func(ctx context.Context, place string) ([]foundCopy, error) {
+		if place == "frozen" {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		return []foundCopy{{place: place}}, nil
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		start := time.Now()
+		listings := awaitListings(t.Context(), []string{"frozen", "healthy"}, list, &out)
+
+		require.Equal(t, stragglerTimeout, time.Since(start), "in virtual time")
+		require.Equal(t, "Waiting for frozen\n", out.String())
+		require.ErrorIs(t, listings[0].err, errNoResponse)
+		require.Len(t, listings[1].copies, 1)
+	})
 }
 
 func TestCopiesWithMissingEditsAreOfferedFirst(t *testing.T) {

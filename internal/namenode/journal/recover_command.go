@@ -82,6 +82,9 @@ func RunRecoveryTool(repairer Repairer, choice string, in io.Reader, out io.Writ
 func PromptForChoice(in io.Reader, out io.Writer) string {
 	fmt.Fprint(out, "\nWhich one? (empty: none) ")
 	line, err := bufio.NewReader(in).ReadString('\n')
+	if err != nil {
+		fmt.Fprintln(out) // no terminal has echoed the end of the line
+	}
 	if err != nil && err != io.EOF {
 		return ""
 	}
