@@ -20,6 +20,7 @@ type Coverage struct {
 	Ops      map[string]int // operations that the cluster acknowledged or refused, by kind
 	Checks   map[string]int // times that each Inspector check ran, by name
 	Upgrades map[string]int // completed steps of rolling upgrades, by action
+	Restores map[string]int // restores of lost name directories, by outcome
 	// Cells holds the fault counts that Table prints, keyed by row and column. A fault counts once
 	// for each type of redundancy, such as erasure coding, that held acknowledged data at the time.
 	Cells map[string]int
@@ -36,6 +37,7 @@ func (c *Coverage) Add(other Coverage) {
 	c.Ops = addCounts(c.Ops, other.Ops)
 	c.Checks = addCounts(c.Checks, other.Checks)
 	c.Upgrades = addCounts(c.Upgrades, other.Upgrades)
+	c.Restores = addCounts(c.Restores, other.Restores)
 	c.Cells = addCounts(c.Cells, other.Cells)
 	c.Tails = addCounts(c.Tails, other.Tails)
 }
@@ -71,8 +73,22 @@ func (c *Coverage) UpgradeSummary() string {
 		count(upgradePrepare), count(upgradeDowngrade), count(upgradeRollback))
 }
 
+// The outcomes of a restore of lost name directories.
+const (
+	restoreComplete = "complete" // the copy had every edit
+	restoreUnforced = "unforced" // it lacked edits, but the NameNode left safe mode by itself
+	restoreForced   = "forced"   // it lacked edits, and forceExit was needed
+)
+
+// RestoreSummary returns a sentence with the number of restores of lost name directories.
+func (c *Coverage) RestoreSummary() string {
+	total := sumCounts(c.Restores)
+	return fmt.Sprintf("Of %d restores of lost name directories, %d lost edits and %d needed `forceExit`.",
+		total, total-c.Restores[restoreComplete], c.Restores[restoreForced])
+}
+
 // Gaps lists what the simulation never exercised: cells of [Coverage.Table] and
-// [Coverage.TailTable], fault kinds, operation kinds, upgrade actions and checks.
+// [Coverage.TailTable], fault kinds, operation kinds, upgrade actions, restores and checks.
 func (c *Coverage) Gaps() []string {
 	var gaps []string
 	for class := 1; class <= NumFaultClasses; class++ {
@@ -103,6 +119,11 @@ func (c *Coverage) Gaps() []string {
 	for _, action := range upgradeActions {
 		if c.Upgrades[string(action)] == 0 {
 			gaps = append(gaps, "upgrade "+string(action))
+		}
+	}
+	for _, outcome := range []string{restoreComplete, restoreForced} {
+		if c.Restores[outcome] == 0 {
+			gaps = append(gaps, outcome+" restore")
 		}
 	}
 	for _, check := range countedChecks {
@@ -254,6 +275,19 @@ func (c *coverageCounter) countUpgradeAction(action UpgradeAction) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.coverage.Upgrades = addCounts(c.coverage.Upgrades, map[string]int{string(action): 1})
+}
+
+func (c *coverageCounter) countRestore(hasLostEdits, wasForced bool) {
+	outcome := restoreComplete
+	if wasForced {
+		outcome = restoreForced
+	} else if hasLostEdits {
+		outcome = restoreUnforced
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.coverage.Restores = addCounts(c.coverage.Restores, map[string]int{outcome: 1})
 }
 
 func (c *coverageCounter) countTailEvent(event tailEvent, condition arrayCondition) {

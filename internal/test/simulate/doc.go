@@ -65,5 +65,9 @@
 //   - fsck may count a lost replica for 45 seconds, plus two scrub periods if its corruption is
 //     unnoticed.
 //   - A corrupt or stale replica may remain if no DataNode is free to replace it.
+//   - A copy of the namespace need not be restorable if a fault has corrupted one of its files. A
+//     follower verifies its copy only at its start and once a day.
+//   - After a restore, files that are open are not checked, and a file may be unreadable if a lost
+//     edit has appended to it or truncated it.
 //   - A reader may find the last block empty if the file is deleted during the read.
 package simulate

@@ -20,6 +20,9 @@ import (
 func (s Shape) losesEdits() bool { return s.LoseEdits && s.NameNodes == 1 }
 func (s Shape) losesBlock() bool { return s.LoseBlock && s.ArrayDisks == 0 }
 
+// hasOtherEnding reports whether the run ends with another loss than that of the name directories.
+func (s Shape) hasOtherEnding() bool { return s.LoseEdits || s.LoseBlock || s.LoseDataNodes > 0 }
+
 // exceedTolerance ends a run with more damage than the cluster tolerates, if the plan asks for it.
 // The cluster must not make it worse.
 func (r *runner) exceedTolerance(ctx context.Context) {
@@ -30,6 +33,8 @@ func (r *runner) exceedTolerance(ctx context.Context) {
 	case s.losesEdits():
 		r.log.Info("PLAN: losing edits")
 		err = r.cluster.checkLostEditsAreDetected(ctx, r.plan.Seed&1 != 0, r.plan.Seed&2 != 0)
+	case s.LoseNameDirs:
+		err = r.checkNameDirsAreRestored(ctx)
 	case s.losesBlock():
 		r.log.Info("PLAN: losing a block")
 		if err = r.waitForRepairs(ctx); err == nil {

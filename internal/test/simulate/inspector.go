@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namecopy"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/faultfs"
 )
@@ -142,11 +143,12 @@ type nodeState struct {
 	failedReplicas map[dfs.BlockID]bool
 
 	// The following fields apply to DataNodes.
-	current   map[*Disk]*volumeView // views with unsynced data, keyed by each volume's first disk
-	durable   map[*Disk]*volumeView
-	deleting  map[string]bool      // files whose removal is in progress
-	unchecked map[dfs.BlockID]bool // newly finalized replicas that await a durability check
-	epoch     uint64               // highest epoch that the DataNode has accepted
+	wasCopyDamaged bool                  // a fault has ever corrupted a file of a copy of the namespace
+	current        map[*Disk]*volumeView // views with unsynced data, keyed by each volume's first disk
+	durable        map[*Disk]*volumeView
+	deleting       map[string]bool      // files whose removal is in progress
+	unchecked      map[dfs.BlockID]bool // newly finalized replicas that await a durability check
+	epoch          uint64               // highest epoch that the DataNode has accepted
 	// genStamps holds the highest generation stamp that each replica has had, except on arrays.
 	genStamps map[dfs.BlockID]dfs.GenStamp
 	// knownCorrupt holds the number of good bytes of each replica that fsck has shown as corrupt.
@@ -423,6 +425,7 @@ func (in *Inspector) recordDamage(d *Disk, file string) {
 		state := in.nodeStateLocked(d.Node)
 		state.damaged, state.wasDamaged = true, true
 		state.hasLostState = state.hasLostState || !holdsData(file) || d.Node.hasArray
+		state.wasCopyDamaged = state.wasCopyDamaged || strings.Contains(file, "/"+namecopy.DirName+"/")
 		if file == "" {
 			state.lostDisks++
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -339,25 +340,32 @@ func (in *Inspector) CheckDigests(ctx context.Context) {
 // replayNameDir loads a copy of a name directory. It returns an error unless the namespace has the
 // given digest after the given transaction.
 func replayNameDir(ctx context.Context, d *Disk, txid dfs.TxID, digest dfs.Digest) error {
+	digests, err := replayDigests(ctx, d.CloneDurable(), d.Dir)
+	if err != nil {
+		return err
+	}
+	if got, ok := digests[txid]; !ok || got != digest {
+		return fmt.Errorf("transaction %d has digest %x instead of %x; the log ends at %d",
+			txid, got, digest, slices.Max(slices.Collect(maps.Keys(digests))))
+	}
+	return nil
+}
+
+// replayDigests loads a name directory, which it may modify. It returns the digest of the namespace
+// after each transaction from the newest image on.
+func replayDigests(ctx context.Context, disk vfs.FS, dir string) (map[dfs.TxID]dfs.Digest, error) {
 	m := &replayMachine{
 		State:   namespace.New(namespace.Options{}),
 		digests: map[dfs.TxID]dfs.Digest{},
 	}
 	j, err := journal.Open(ctx, journal.Options{
-		FS: d.CloneDurable(), Dirs: []string{d.Dir}, Machine: m,
+		FS: disk, Dirs: []string{dir}, Machine: m,
 		LeaveGroup: true, NoFinalCheckpoint: true, FillChunk: -1,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := j.Close(); err != nil {
-		return err
-	}
-	if m.digests[txid] != digest {
-		return fmt.Errorf("transaction %d has digest %x instead of %x; the log ends at %d",
-			txid, m.digests[txid], digest, m.LastAppliedTxID())
-	}
-	return nil
+	return m.digests, j.Close()
 }
 
 // replayMachine is a journal.Machine that records the digest of a namespace after each transaction.

@@ -92,7 +92,7 @@ func (c *Cluster) reportDamage(d *Disk, file string) {
 		c.corrupted = append(c.corrupted, replica.id)
 		c.mu.Unlock()
 	}
-	if n := d.Node; isEditLog(file) && len(n.Disks) == 1 {
+	if n := d.Node; c.isNameNode(n) && isEditLog(file) && len(n.Disks) == 1 {
 		n.currentIncarnation().mayExit.Store(true) // a Raft peer reads its log to truncate it
 	}
 	for _, o := range c.currentObservers() {

@@ -26,6 +26,7 @@ type Shape struct {
 	FormationCrashes bool
 	OldRelease       bool
 	CheckpointTxns   int
+	Copies           int
 	DataNodes        int
 	Racks            int
 	Volumes          int
@@ -37,6 +38,7 @@ type Shape struct {
 	BatchSize        int  // limit on the servers' pages and batches; 0 means their normal sizes
 	ShortDials       bool // whether DataNodes give up on a connection before most faults end
 	LoseEdits        bool // whether a single NameNode ends the run on old name directories
+	LoseNameDirs     bool // whether the run ends with a restore of the name directories from a copy
 	LoseBlock        bool // whether the run ends with a block that is corrupt beyond repair
 	LoseDataNodes    int  // how many DataNodes are dead at once at the end of the run
 
@@ -160,6 +162,12 @@ func (s Shape) validate() error {
 	if s.LoseDataNodes < 0 || s.LoseDataNodes >= s.DataNodes {
 		return errors.New("a plan needs a DataNode that it does not lose")
 	}
+	if s.Copies < 0 || s.Copies > 0 && s.NameNodes > 1 {
+		return errors.New("copies must be positive, and needs a single NameNode")
+	}
+	if s.LoseNameDirs && (s.Copies == 0 || s.hasOtherEnding()) {
+		return errors.New("lose-name-dirs needs copies, and excludes other losses at the end")
+	}
 	if s.ColinmarcCalls && (s.SmallBlocks || s.NativeCalls) {
 		return errors.New("colinmarc-calls excludes small-blocks and native-calls")
 	}
@@ -195,6 +203,7 @@ func (s Shape) config() Config {
 		FormationCrashes: s.FormationCrashes,
 		OldRelease:       s.OldRelease,
 		CheckpointTxns:   s.CheckpointTxns,
+		Copies:           s.Copies,
 		Datanodes:        s.DataNodes,
 		Racks:            s.Racks,
 		Volumes:          s.Volumes,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/internal/lab/workload"
+	"redoubt/internal/namenode"
 )
 
 // GeneratePlan returns a valid random plan determined by seed.
@@ -14,6 +15,18 @@ import (
 // It uses swarm testing (Groce et al., ISSTA 2012): each plan omits about half of the kinds of
 // operations and faults, so that the remaining kinds repeat and interact more often.
 func GeneratePlan(seed uint64) *Plan {
+	plan := drawPlanWithoutCopies(seed)
+
+	// These choices have their own random numbers, so that they change nothing else in a seed's plan.
+	rng := rand.New(rand.NewPCG(seed, 4))
+	if s := &plan.Shape; s.NameNodes == 1 && rng.IntN(2) == 0 {
+		s.Copies = namenode.DefaultCopies
+		s.LoseNameDirs = !s.hasOtherEnding() && rng.IntN(3) > 0
+	}
+	return plan
+}
+
+func drawPlanWithoutCopies(seed uint64) *Plan {
 	g := &planGenerator{rng: rand.New(rand.NewPCG(seed, 0))}
 	g.shape = g.randomClusterShape()
 	if seed%3 == 0 {

@@ -76,6 +76,8 @@ func TestParsePlanRejectsInvalidPlans(t *testing.T) {
 		{"round\nupgrade prepare\nupgrade rollback\n" + replica, "step 3: "},
 		{"cluster datanodes=4", "needs 5 DataNodes"},
 		{"cluster schemes=array", "needs arrays"},
+		{"cluster copies=3", "needs a single NameNode"},
+		{"cluster namenodes=1 lose-name-dirs=true", "needs copies"},
 		{"cluster lose-datanodes=5", "a DataNode that it does not lose"},
 		{"cluster schemes=replicas-1\nround\n" + replica, "step 1: "},
 		{"round\n" + replica + replica, "step 2: "},

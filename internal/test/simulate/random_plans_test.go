@@ -23,6 +23,7 @@ var (
 	firstSeed  = flag.Uint64("plan.seed", 1, "first seed of TestRandomPlans")
 	seedCount  = flag.Uint64("plan.seeds", 50, "number of seeds of TestRandomPlans")
 	seedStep   = flag.Uint64("plan.step", 1, "distance between the seeds of TestRandomPlans")
+	planFilter = flag.String("plan.with", "", "text that a plan must contain for TestRandomPlans to run and count it")
 	planFiles  = flag.String("plan.files", "testdata/plans/*.plan", "plans that TestRegressionPlans runs")
 	shrinkRuns = flag.Int("plan.shrink", 300, "maximum number of runs to shrink a failing plan")
 	failLimit  = flag.Int("plan.failures", 3, "number of failing seeds that ends TestRandomPlans")
@@ -49,8 +50,9 @@ func TestRandomPlans(t *testing.T) {
 	deterministic.SkipUnlessEnabled(t)
 	var total Coverage
 	failures := 0
-	for i := uint64(0); i < *seedCount && failures < *failLimit; i++ {
-		plan := GeneratePlan(*firstSeed + *seedStep*i)
+	for seed := *firstSeed; uint64(total.Runs) < *seedCount && failures < *failLimit; seed += *seedStep {
+		plan := findMatchingPlan(t, seed)
+		seed = plan.Seed
 		// Print the seed first, and unbuffered, because a server that panics ends the process.
 		fmt.Printf("seed %d: ", plan.Seed)
 		result := runPlan(t, plan)
@@ -62,12 +64,24 @@ func TestRandomPlans(t *testing.T) {
 			reportFailingSeed(t, plan, result)
 		}
 	}
-	t.Logf("%s The slowest repair took %v.", total.Summary(), total.LongestSettle)
+	t.Logf("%s %s The slowest repair took %v.", total.Summary(), total.RestoreSummary(), total.LongestSettle)
 	if *countsFile != "" {
 		data, err := json.MarshalIndent(total, "", "\t")
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(*countsFile, data, 0o644))
 	}
+}
+
+// findMatchingPlan returns the first plan from a seed on that satisfies -plan.with.
+func findMatchingPlan(t *testing.T, seed uint64) *Plan {
+	const maxSkipped = 10_000
+	for i := range uint64(maxSkipped) {
+		if plan := GeneratePlan(seed + *seedStep*i); strings.Contains(plan.String(), *planFilter) {
+			return plan
+		}
+	}
+	t.Fatalf("no plan contains %q", *planFilter)
+	return nil
 }
 
 // reportFailingSeed shrinks a generated plan that has failed, and fails the test with the result.
@@ -143,8 +157,8 @@ func TestMergedCoverage(t *testing.T) {
 		require.NoError(t, json.Unmarshal(data, &counts), file)
 		total.Add(counts)
 	}
-	section := total.Summary() + "\n" + total.UpgradeSummary() + "\n\n" + total.Table() +
-		"\n" + total.TailTable()
+	section := total.Summary() + "\n" + total.UpgradeSummary() + "\n" + total.RestoreSummary() + "\n\n" +
+		total.Table() + "\n" + total.TailTable()
 	t.Log(section)
 
 	// The rarest cells have a count of about three in 1,000 plans, so new seeds can miss one by

@@ -98,7 +98,7 @@ func (p *Plan) Run() *Result {
 	if len(r.violations) == 0 {
 		r.exceedTolerance(ctx)
 	}
-	if len(r.violations) == 0 && !p.Shape.losesEdits() && !p.Shape.losesBlock() {
+	if len(r.violations) == 0 && !p.Shape.losesEdits() && !p.Shape.losesBlock() && !p.Shape.LoseNameDirs {
 		err := r.deleteFilesAndCountBytes(ctx)
 		r.collectViolations()
 		if err != nil {

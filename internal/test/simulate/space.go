@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/lab/workload"
+	"redoubt/internal/namecopy"
 	"redoubt/internal/namenode"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
@@ -89,8 +90,8 @@ func (r *runner) waitForSpace(ctx context.Context, mayPurge bool) error {
 }
 
 // DescribeExcessSpace returns a message for each DataNode whose disks hold more bytes than its
-// replicas of existing files, and of their parity, account for. Whether a block has too many
-// replicas is left to DescribePendingRepairs.
+// replicas of existing files, their parity and its copies of the namespace account for. Whether a
+// block has too many replicas is left to DescribePendingRepairs.
 func (in *Inspector) DescribeExcessSpace(ctx context.Context) (excess []string) {
 	nn := in.c.NameNode()
 	if nn == nil {
@@ -124,6 +125,7 @@ func (in *Inspector) DescribeExcessSpace(ctx context.Context) (excess []string) 
 		if n.hasArray {
 			in.withLock(func() { allowed[n.IP] += in.measureArrayBookkeepingLocked(n) })
 		}
+		in.withLock(func() { allowed[n.IP] += in.measureNameCopiesLocked(n) })
 		if bytes, files := n.countStoredBytes(); bytes > allowed[n.IP] {
 			excess = append(excess, fmt.Sprintf("%v stores %d bytes, but needs at most %d: %v",
 				n, bytes, allowed[n.IP], files))
@@ -171,6 +173,30 @@ func (in *Inspector) measureArrayBookkeepingLocked(n *Node) (bytes int64) {
 		for _, e := range v.listDir(dir) {
 			if !e.Dir && e.Size <= bookkeepingBytes["current/"+e.Name] {
 				bytes += 2 * (arrayUnitHeader + e.Size)
+			}
+		}
+	}
+	return bytes
+}
+
+// measureNameCopiesLocked returns the most bytes that a DataNode's copies of the namespace take on
+// its disks.
+func (in *Inspector) measureNameCopiesLocked(n *Node) (bytes int64) {
+	if in.c.cfg.Copies == 0 {
+		return 0
+	}
+
+	for _, v := range in.volumeViewsLocked(n, currentState) {
+		poolDir := path.Dir(v.pool)
+		for _, dir := range v.listDir(poolDir) {
+			if !strings.HasPrefix(dir.Name, namecopy.DirName) {
+				continue
+			}
+			for _, file := range v.listDir(path.Join(poolDir, dir.Name)) {
+				if n.hasArray {
+					file.Size = in.c.cfg.maxReplicaBytes(file.Size)
+				}
+				bytes += file.Size
 			}
 		}
 	}
