@@ -51,6 +51,19 @@ func (n *NameNode) orderNameCopy(
 	return n.copies.recordHeartbeat(beat, history, phase, now)
 }
 
+// copyDeletionHold gives the followers, which poll once a second, the time to fetch an edit.
+const copyDeletionHold = 2 * time.Second
+
+// chooseDeletionHold returns how long a DataNode must keep the replicas of a deleted block. If they
+// went before a copy has the edit, a restore would bring back a file without its blocks. A follower
+// needs no hold, because it updates its own copy before it deletes.
+func (n *NameNode) chooseDeletionHold(ctx context.Context, uuid string) time.Duration {
+	if n.cfg.Durable.Copies == 0 || n.copies.isFollowerAt(uuid, control.CallerAddr(ctx)) {
+		return 0
+	}
+	return copyDeletionHold
+}
+
 // describeHistory returns the history of the edit log. It returns nil for a Raft peer, which may
 // have received its namespace without one, and so cannot prove that it has the edits of a copy.
 func (n *NameNode) describeHistory() *protocol.NameCopy {

@@ -191,6 +191,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	last := n.heartbeatResponses.LockLastResponse(req)
 	defer func() { last.RecordCommandsAndUnlock(req, reply.Epoch, reply.Commands) }()
 
+	deletionHold := n.chooseDeletionHold(ctx, req.UUID)
 	withholdsEpoch := n.fence.MustWithholdEpoch()
 	n.nsMu.RLock()
 	// Under its successor's epoch, a deposed leader could delete the successor's reserved blocks.
@@ -226,6 +227,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		SlowDisks:     req.SlowDisks,
 		Observed:      req.Observed,
 		Incarnation:   req.Incarnation,
+		DeletionHold:  deletionHold,
 	})
 	n.nsMu.RUnlock()
 	if dfs.Is(err, dfs.UnregisteredDataNode) {

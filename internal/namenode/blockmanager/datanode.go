@@ -87,6 +87,7 @@ type node struct {
 	// invalidations holds the pending replica deletions, which are rechecked before sending. There
 	// can be millions, so they are stored compactly and not as commands.
 	invalidations fifo.Queue[invalidation]
+	deletionAges  deletionAges
 	// operations holds the pending operations that the DataNode executes or is a target of.
 	operations map[*operation]struct{}
 	backlog    repairBacklog

@@ -2,6 +2,7 @@ package blockmanager
 
 import (
 	"slices"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
@@ -42,6 +43,7 @@ func (m *Manager) queueInvalidation(s *storage, id dfs.BlockID, genStamp dfs.Gen
 // popInvalidation dequeues the oldest of a DataNode's pending deletions.
 func (m *Manager) popInvalidation(n *node) invalidation {
 	queued := n.invalidations.Pop()
+	n.deletionAges.dropOldest()
 	m.countQueuedInvalidation(queued.id, -1)
 	return queued
 }
@@ -122,6 +124,34 @@ func (m *Manager) applyBalancerDeleteHint(id dfs.BlockID, hintUUID string) {
 	}
 }
 
+// deletionAges tells which of a DataNode's queued deletions have waited for Heartbeat.DeletionHold,
+// without a time for each. It divides the queue, from the oldest to the newest:
+//
+//	| ripe | ripening, until ripeAt | queued since that wait began |
+type deletionAges struct {
+	ripe, ripening int
+	ripeAt         time.Time
+}
+
+// advance ends the current wait if it is over, and begins one for the rest of the queue.
+func (a *deletionAges) advance(now time.Time, queued int, hold time.Duration) {
+	switch {
+	case hold == 0:
+		*a = deletionAges{ripe: queued}
+	case a.ripening == 0 || !now.Before(a.ripeAt):
+		a.ripe += a.ripening
+		a.ripening, a.ripeAt = queued-a.ripe, now.Add(hold)
+	}
+}
+
+func (a *deletionAges) dropOldest() {
+	if a.ripe > 0 {
+		a.ripe--
+	} else if a.ripening > 0 {
+		a.ripening--
+	}
+}
+
 // maxGroupChecksPerHeartbeat limits how many parity groups and block groups are checked, in one
 // heartbeat, to confirm that queued deletions are still safe.
 const maxGroupChecksPerHeartbeat = 256
@@ -147,6 +177,11 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 	groupChecks := 0
 	for range min(n.invalidations.Len(), 4*limit) {
 		if len(blocks) == limit || groupChecks == batchsize.Limit(maxGroupChecksPerHeartbeat) {
+			break
+		}
+
+		isOfDeletedBlock := n.invalidations.Peek().genStamp&knownBlockBit == 0
+		if isOfDeletedBlock && n.deletionAges.ripe == 0 {
 			break
 		}
 

@@ -156,6 +156,31 @@ func TestNothingIsDeletedDuringTheStartupDelay(t *testing.T) {
 	require.True(t, w.receivesCommand(n, protocol.CmdInvalidate))
 }
 
+func TestEachDeletedBlockWaitsForTheDeletionHold(t *testing.T) {
+	const hold = 2 * time.Second
+	w := newCluster(t, 1)
+	n := w.nodes[0]
+	n.heartbeat.DeletionHold = hold
+	first, second := w.createBlockOn(n), w.createBlockOn(n)
+
+	w.deleteBlock(first)
+	require.False(t, w.receivesCommand(n, protocol.CmdInvalidate))
+	w.now = w.now.Add(hold - 1)
+	w.deleteBlock(second)
+	require.False(t, w.receivesCommand(n, protocol.CmdInvalidate))
+
+	// The second deletion neither delays the first one, nor goes out with it.
+	w.now = w.now.Add(1)
+	w.sendHeartbeat(n)
+	require.Empty(t, w.nodesWithReplica(first))
+	require.Len(t, w.nodesWithReplica(second), 1)
+
+	w.now = w.now.Add(hold)
+	w.sendHeartbeat(n)
+	require.Empty(t, w.nodesWithReplica(second))
+	w.checkInvariants()
+}
+
 func TestDeposedLeaderCountsTheReplicaThatItFailedToDelete(t *testing.T) {
 	w := newCluster(t, 2)
 	b, excess := w.createExcessReplica()

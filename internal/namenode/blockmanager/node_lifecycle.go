@@ -302,6 +302,7 @@ func (m *Manager) Heartbeat(now time.Time, beat *Heartbeat) ([]protocol.Command,
 
 	m.compareDigests(n, beat)
 	m.refillTransfers(n)
+	n.deletionAges.advance(m.now, n.invalidations.Len(), beat.DeletionHold)
 	return m.takeHeartbeatCommands(n), nil
 }
 

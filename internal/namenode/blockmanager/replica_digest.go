@@ -37,6 +37,7 @@ func (m *Manager) compareDigests(n *node, beat *Heartbeat) {
 
 	deletionsLag := m.areRepairsAndDeletionsSuspended() ||
 		n.invalidations.Len() > m.cfg.Repair.InvalidateLimit ||
+		(n.deletionAges.ripening > 0 && m.now.Before(n.deletionAges.ripeAt)) ||
 		(n.invalidations.Len() > 0 && m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay)
 	for i := range beat.Storages {
 		s := n.storageByUUID(beat.Storages[i].UUID)

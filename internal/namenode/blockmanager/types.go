@@ -87,6 +87,8 @@ type Heartbeat struct {
 	Lifeline      bool   // the message is a DataNode lifeline, which gets no commands
 	Settled       bool   // the DataNode has executed all earlier NameNodes' commands
 	Incarnation   uint64 // see blockrecovery.Member; 0 leaves it unchanged
+	// DeletionHold is how long the replicas of a deleted block stay on this DataNode at least.
+	DeletionHold time.Duration
 }
 
 // ReportPart identifies one part of a storage's full block report.
