@@ -169,6 +169,21 @@ func TestStalledCopyFailsNoVolume(t *testing.T) {
 	})
 }
 
+func TestReplacedFollowerDeletesItsCopyAfterAStall(t *testing.T) {
+	runCopyTest(t, func(c *copyTest) {
+		c.start(protocol.NameCopyFollow)
+		resume := c.stallCopy()
+		c.names.logEdit(10)
+		c.advance(nameCopyStallTimeout + 10*time.Second)
+		c.order(protocol.NameCopyOrder{Action: protocol.NameCopyDelete})
+
+		resume()
+		c.advance(2 * copyFailurePause)
+		c.requireCopies()
+		require.Empty(c, c.report().Err)
+	})
+}
+
 func TestStalledCopyBlocksNeitherVolumeRemovalNorShutdown(t *testing.T) {
 	runCopyTest(t, func(c *copyTest) {
 		c.start(protocol.NameCopyFollow)

@@ -137,7 +137,10 @@ func (f *follower) retireCopyIfOrdered(order receivedOrder) {
 	case protocol.NameCopyDelete:
 		err = f.remove(newest, "other DataNodes keep the copies")
 	}
-	if err != nil {
+
+	// The order recurs with every heartbeat. If it prolonged the pause, the scan that ends a stall
+	// would never be due.
+	if err != nil && !f.isPaused() {
 		f.fail(newest, err)
 	}
 }
