@@ -101,7 +101,7 @@ var singleFaults = []singleFault{
 			o.must(o.flush("/f", 1).Abort())
 			killFirstDataNode(o)
 		},
-		code: health.BlocksAtRisk, status: `1 dead.*none possible.*1 open file has its last block`,
+		code: health.BlocksAtRisk, status: `1 dead.*none possible.*1 open file can.t be read`,
 		fsck: `OPENFORWRITE: MISSING`,
 		follow: func(o *operator) {
 			o.told("Start or reconnect").startDataNode(0)
