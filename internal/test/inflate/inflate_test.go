@@ -109,7 +109,7 @@ func TestInflatedRequestsAllocateLittle(t *testing.T) {
 		t.Skip("the race detector changes what is allocated")
 	}
 	// Only the memory budget limits block reports.
-	c := startCluster(t, "redoubt.ipc.maximum.buffered=48m")
+	c := startCluster(t, "redoubt.ipc.maximum.buffered=48m", "redoubt.namenode.namespace.copies=1")
 	c.sendHTTP("POST", c.keyServerURL()+"keys?user.name="+c.User(), `{"name": "key", "description": "`+strings.Repeat("x", 16_000)+`"}`)
 	c.mustCall(control.AdminProtocol, "createRestorePoint", &control.RestorePointRequest{Name: "point"}, nil)
 
@@ -129,7 +129,7 @@ var alwaysFailing = strings.Fields(`
 	createSymlink getLinkTarget removeCachePool refresh
 	cancelDelegationToken renewDelegationToken removeMember arrayReplace reconstructionSources reencryptEncryptionZone
 	commitBlockSync commitBlockSynchronization updateReplicaUnderRecovery removeErasureCodingPolicy unsetErasureCodingPolicy
-	setAcl deleteRestorePoint
+	setAcl deleteRestorePoint readNameFile
 `)
 
 // methodSamples replaces the samples of a fixture for single methods.
