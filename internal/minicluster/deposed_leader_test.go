@@ -93,6 +93,9 @@ func TestHealthzExplainsReformattedNameNode(t *testing.T) {
 	require.NoError(t, c.StopNameNodes())
 	_, err := namenode.Format(vfs.OS(), c.NameNodeHandle(0).Dirs(), "", true)
 	require.NoError(t, err)
+
+	// If it met a running peer, it would refuse to start at all.
+	require.NoError(t, c.NameNodeHandle(0).Start(t.Context()))
 	require.NoError(t, c.StartNameNodes(t.Context()))
 	require.Eventually(t, func() bool { return c.Leader() > 0 && c.NameNodeAt(0).HistoryConflictError() != nil },
 		time.Minute, time.Millisecond)
