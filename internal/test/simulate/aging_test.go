@@ -206,7 +206,9 @@ func TestCostsLevelOffInAMonthOfChurn(t *testing.T) {
 		assert.Less(t, space[3], 1.1*space[1], "space keeps growing")
 		assert.Less(t, io[3], 1.25*io[1], "I/O per new byte keeps growing")
 
-		time.Sleep(3 * day)
+		// The trash deletes its last files within 30 hours. The thorough regrouping begins up to two
+		// days later, because a daily pass just before it restarts its wait.
+		time.Sleep(4 * day)
 		a.requireRest()
 		atRest, _ := a.measureFiles()
 		t.Logf("at rest: space %.2fx", atRest)
