@@ -7,7 +7,7 @@ import (
 	"redoubt/vfs"
 )
 
-// GuestVolume gives access to a volume for files that the store does not manage, such as a
+// GuestVolume provides access to a volume for files that the store does not manage, such as a
 // DataNode's copy of the namespace. They belong in a subdirectory of current/POOL other than
 // current and tmp, and count as non-DFS use. Their errors and stalls never fail the volume.
 //

@@ -130,7 +130,7 @@ func (r *replica) protectSyncedChecksumLocked() {
 // unsynced checksum. If that fails, RetryDeletions deletes the file.
 func (r *replica) removePartialChunkChecksumFileLocked() {
 	if r.partialChunk.file != nil {
-		_ = r.partialChunk.file.Close()
+		_ = r.partialChunk.file.Close() // its contents are being discarded
 	}
 	if r.partialChunk.exists {
 		_ = r.deleteFile(r.vol.partialChunkChecksumFilePath(r.id)) // a leftover file is harmless

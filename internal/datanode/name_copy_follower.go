@@ -84,7 +84,7 @@ type receivedOrder struct {
 	reported protocol.NameCopyReport
 }
 
-// awaitedPass tells deletions the outcome of a pass.
+// awaitedPass reports the outcome of a pass to the deletions that wait for it.
 type awaitedPass struct {
 	done      chan struct{}
 	isCurrent bool // set before done is closed

@@ -47,7 +47,7 @@ type Config struct {
 	// InMemory keeps the nodes' disks in memory, which CutPower requires. Dir must be empty. Each
 	// disk holds 1 GiB, unless Capacity sets another size for those of the DataNodes.
 	InMemory bool
-	// CopyNamespace gives namenode.CopiesKey the default that it has for "namenode run". Otherwise,
+	// CopyNamespace makes namenode.CopiesKey default as it does for "namenode run". Otherwise,
 	// its default is 0, because most clusters do not outlive a test.
 	CopyNamespace bool
 	// Bind is the host that the nodes listen on, by default 127.0.0.1. Advertise is the host that

@@ -107,7 +107,7 @@ func (c *Copy) Pull(ctx context.Context, src Source, from *protocol.NameCopy) er
 	case isCorrupt:
 		err := p.restartFromImage()
 		if err != nil { // the later edits are still worth having
-			_ = p.extendLog(*c.Describe())
+			_ = p.extendLog(*c.Describe()) // err already reports that the pass has failed
 		}
 		return err
 	}
@@ -241,7 +241,7 @@ type pull struct {
 	from *protocol.NameCopy
 }
 
-// restartFromImage builds the copy anew, from the source's image and the segments after it. The old
+// restartFromImage rebuilds the copy from the source's image and the segments after it. The old
 // manifest stays in force until the new files have caught up with it.
 func (p *pull) restartFromImage() error {
 	txid := parseImageTxID(p.from.Image)

@@ -146,7 +146,7 @@ type copyTracker struct {
 	mu        sync.Mutex
 	holders   map[string]*copyHolder // by UUID
 	followers []*copyHolder
-	// protectedAt is the last time at which a copy was complete. It starts anew when the NameNode
+	// protectedAt is the last time at which a copy was complete. It is reset when the NameNode
 	// becomes able to order copies.
 	protectedAt time.Time
 }

@@ -51,7 +51,7 @@ func (n *NameNode) orderNameCopy(
 	return n.copies.recordHeartbeat(beat, history, phase, now)
 }
 
-// copyDeletionHold gives the followers, which poll once a second, the time to fetch an edit.
+// copyDeletionHold is long enough for the followers, which poll once a second, to fetch an edit.
 const copyDeletionHold = 2 * time.Second
 
 // chooseDeletionHold returns how long a DataNode must keep the replicas of a deleted block. If they

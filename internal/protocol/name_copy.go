@@ -115,7 +115,7 @@ type SetAsideCopy struct {
 	Bytes                int64
 }
 
-// NameCopyAction tells a DataNode what to do with its copy of the namespace. The values are wire
+// NameCopyAction is what a DataNode must do with its copy of the namespace. The values are wire
 // values.
 type NameCopyAction uint8
 

@@ -124,7 +124,7 @@ func (m *Manager) applyBalancerDeleteHint(id dfs.BlockID, hintUUID string) {
 	}
 }
 
-// deletionAges tells which of a DataNode's queued deletions have waited for Heartbeat.DeletionHold,
+// deletionAges tracks which of a DataNode's queued deletions have waited for Heartbeat.DeletionHold,
 // without a time for each. It divides the queue, from the oldest to the newest:
 //
 //	| ripe | ripening, until ripeAt | queued since that wait began |

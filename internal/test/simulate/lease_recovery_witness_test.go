@@ -180,7 +180,7 @@ func TestShortenedFinalizedReplicaProvesNoLength(t *testing.T) {
 	}
 }
 
-// truncateFinalizedReplicas gives the data and meta files on a dead DataNode the given sizes.
+// truncateFinalizedReplicas truncates the data and meta files on a dead DataNode.
 func (f *recoveryFixture) truncateFinalizedReplicas(n *Node, dataSize, metaSize int64) {
 	disk := n.Disks[0]
 	names := disk.listFiles(func(name string) bool {

@@ -199,7 +199,7 @@ func (h *fileHistory) markChanged(f *protocol.FileHealth, until dfs.TxID) {
 }
 
 // verify checks that each closed file has one whole version, after a restore up to the given
-// transaction. The history then begins anew with the files that could be read.
+// transaction. The history then begins again with the files that could be read.
 func (h *fileHistory) verify(ctx context.Context, restored dfs.TxID) error {
 	files, err := h.listClosedFiles(ctx)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 //
 //   - One fault lasts for minutes, for an hour or permanently. If other servers can take over,
 //     every operation must succeed in time meanwhile.
-//   - A DataNode crashes for good beside writers that recover no pipeline. Their operations may
+//   - A DataNode crashes permanently beside writers that recover no pipeline. Their operations may
 //     fail, but every file must stay readable.
 //   - A small cluster meets brief delays, which must fail no operation.
 //   - In a small cluster, such delays overlap with crashes.
