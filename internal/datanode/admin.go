@@ -104,7 +104,10 @@ func (dn *DataNode) Uptime() time.Duration { return time.Since(dn.started) }
 func (dn *DataNode) BalanceBandwidth() int64 { return dn.moves.limit.Get() }
 
 // Shutdown stops the DataNode at an administrator's request. Err then returns ErrShutdown.
-func (dn *DataNode) Shutdown() { dn.stopWithError(ErrShutdown) }
+func (dn *DataNode) Shutdown() {
+	dn.cfg.Log.Info("DataNode is shutting down on request")
+	dn.cancel(ErrShutdown)
+}
 
 // Counters returns the DataNode's activity counters.
 func (dn *DataNode) Counters() *Counters { return &dn.counters }

@@ -80,7 +80,7 @@ func (dn *DataNode) executeCommand(s *session, epoch uint64, cmd protocol.Comman
 		}
 		finish(nil)
 	case protocol.CmdShutdown:
-		dn.stopWithError(ErrShutdown)
+		dn.Shutdown()
 	case protocol.CmdNone:
 	default:
 		dn.cfg.Log.Warn("unknown command", "kind", cmd.Kind)

@@ -168,6 +168,30 @@ func TestNameNodeCommandsAreExecuted(t *testing.T) {
 	require.ErrorIs(t, n.Err(), ErrShutdown)
 }
 
+func TestRequestedShutdownIsNotLoggedAsError(t *testing.T) {
+	nn := startFakeNameNode(t, "127.0.0.1:0")
+	for name, test := range map[string]struct {
+		stop       func(*testDataNode)
+		wantErrors int32
+	}{
+		"by an administrator": {stop: func(n *testDataNode) { n.Shutdown() }},
+		"for an upgrade":      {stop: func(n *testDataNode) { n.ShutdownForUpgrade() }},
+		"by the NameNode": {stop: func(n *testDataNode) {
+			nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdShutdown})
+		}},
+		"after a failure": {stop: func(n *testDataNode) { n.Fail(errors.New("broken")) }, wantErrors: 1},
+	} {
+		var loggedErrors atomic.Int32
+		cfg := newTestDataNodeConfig(vfs.NewMem(), nn.addr)
+		cfg.Log = slog.New(slog.NewTextHandler(logMatchCounter{"level=ERROR", &loggedErrors}, nil))
+		n := startTestDataNode(t, cfg)
+
+		test.stop(n)
+		<-n.Done()
+		require.Equal(t, test.wantErrors, loggedErrors.Load(), name)
+	}
+}
+
 func TestCommandResultsAreRetriedUntilAcknowledged(t *testing.T) {
 	long.SkipIfSampling(t)
 	nn, nodes := startCluster(t, 1)
