@@ -157,6 +157,8 @@ func (s *store) rollLogAndCaptureState() checkpointView {
 	return <-result
 }
 
+var errNoImageDir = errors.New("no name directory for images is in service")
+
 // writeImages saves the image to one directory and copies it to the others, because encoding takes
 // most of the time. It succeeds if at least one directory has the image.
 func (s *store) writeImages(view checkpointView) (fsimage.Result, error) {
@@ -195,6 +197,9 @@ func (s *store) writeImages(view checkpointView) (fsimage.Result, error) {
 	}
 
 	if source == nil {
+		if len(errs) == 0 {
+			errs = append(errs, errNoImageDir)
+		}
 		return result, fmt.Errorf("journal: checkpoint of transaction %d: %w", view.txid, errors.Join(errs...))
 	}
 	return result, nil

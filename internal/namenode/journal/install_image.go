@@ -231,7 +231,10 @@ func (r *ReplicatedLog) Restore() error {
 			continue
 		}
 		images, err := fsimage.ListImages(r.opt.FS, d.cur)
-		if err != nil || len(images) == 0 {
+		if err == nil && len(images) == 0 {
+			err = fmt.Errorf("%s has no fsimage", d.cur)
+		}
+		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
@@ -252,6 +255,9 @@ func (r *ReplicatedLog) Restore() error {
 		return nil
 	}
 
+	if len(errs) == 0 {
+		errs = append(errs, errNoImageDir)
+	}
 	err := fmt.Errorf("journal: the image that was received can't be loaded: %w", errors.Join(errs...))
 	r.stopWithFatalError(err)
 	return err

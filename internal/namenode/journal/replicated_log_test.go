@@ -15,6 +15,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/editlog"
+	"redoubt/fsimage"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/powercut"
@@ -373,6 +374,27 @@ func installImage(r *ReplicatedLog, image []byte, pos RaftPosition) error {
 		return err
 	}
 	return r.Restore()
+}
+
+func TestRestoreNamesTheDirThatHasNoImage(t *testing.T) {
+	disk := newFormattedFS(t, "/a")
+	r, _ := bootstrapReplicatedLog(t, disk, newListMachine(), "/a")
+	defer r.Close()
+
+	images, err := fsimage.ListImages(disk, "/a/current")
+	require.NoError(t, err)
+	for _, image := range images {
+		require.NoError(t, disk.Remove("/a/current/"+image.Name))
+	}
+
+	require.ErrorContains(t, r.Restore(), "can't be loaded: /a/current has no fsimage")
+}
+
+func TestRestoreSaysThatNoDirIsInService(t *testing.T) {
+	r, _ := bootstrapReplicatedLog(t, newFormattedFS(t, "/a"), newListMachine(), "/a")
+	require.NoError(t, r.Close())
+
+	require.ErrorIs(t, r.Restore(), errNoImageDir)
 }
 
 // Installing an image atomically replaces the state and the log, whether the old log was shorter,
