@@ -24,7 +24,7 @@ type inotifyLog struct {
 func (l *inotifyLog) init(cfg *Config, ns *namespace.State, reclaimer *journal.SpaceReclaimer) {
 	l.Log = inotify.New(inotify.Options{
 		FS:       cfg.FS,
-		Dir:      path.Join(cfg.NameDirs[0], "changes"),
+		Dir:      path.Join(cfg.NameDirs[0], journal.EventDir),
 		Keep:     cfg.Durable.RetainedEvents,
 		Log:      cfg.Log,
 		HasSpace: func(size int64) bool { return reclaimer.EnsureSpace(cfg.NameDirs[0], size, 2) },
@@ -110,4 +110,4 @@ func (n *NameNode) AwaitEdits(ctx context.Context, after dfs.TxID) error {
 
 // filesToDeleteOnFullDisk lists the files to delete, in order, when a name directory's disk fills
 // up.
-var filesToDeleteOnFullDisk = []string{"past/*", "changes/*", "metasave/*", "logs/*.[0-9]"}
+var filesToDeleteOnFullDisk = []string{journal.UndoDir + "/*", journal.EventDir + "/*", "metasave/*", "logs/*.[0-9]"}

@@ -90,7 +90,7 @@ func newRestorePointManager(
 		diskSpace:      diskSpace,
 		undoLog: inotify.New(inotify.Options{
 			FS:       cfg.FS,
-			Dir:      path.Join(dir, "past"),
+			Dir:      path.Join(dir, journal.UndoDir),
 			Files:    maxUndoLogFiles,
 			Log:      shared.log,
 			HasSpace: func(size int64) bool { return diskSpace.EnsureSpace(dir, size, 1) },

@@ -246,7 +246,7 @@ func (t *Target) clearCurrent(dir string, out io.Writer) error {
 
 	// An earlier import that was rolled back may have left these. They describe another history of
 	// the same transactions.
-	for _, name := range []string{"changes", "past", "rollback"} {
+	for _, name := range []string{journal.EventDir, journal.UndoDir, "rollback"} {
 		if err := t.makeRoom(dir, name); err != nil {
 			return err
 		}

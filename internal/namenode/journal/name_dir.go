@@ -35,6 +35,13 @@ const (
 	maxVersionFileSize = 64 << 10 // size limit of a VERSION file, in bytes
 )
 
+// The subdirectories of the first name directory in which the NameNode keeps records that it derives
+// from transactions. Their files name the cluster and the transactions, but not the history.
+const (
+	EventDir = "changes" // inotify events
+	UndoDir  = "past"    // undo records of the history window
+)
+
 // nameDir is a name directory of an open journal, like HDFS's StorageDirectory. Its mutable fields
 // are owned first by Open's goroutine, then by the committer's.
 //

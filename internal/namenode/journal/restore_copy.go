@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
 	"path"
 	"slices"
 
@@ -102,6 +103,12 @@ func (r Repairer) Restore(
 		oldDirs = append(oldDirs, &nameDir{path: discarded, cur: discarded})
 	}
 	restored.LastDurable, err = fetched.addLaterEdits(scanReadableDirs(fs, oldDirs))
+
+	existing := r.DescribeHistory()
+	switchesHistory := existing != nil && !existing.Continues(from) && !from.Continues(existing)
+	if err == nil && switchesHistory {
+		err = dirs[0].deleteDerivedRecords(fs)
+	}
 	if err == nil {
 		err = fetched.install(dirs)
 	}
@@ -335,4 +342,30 @@ func (d *nameDir) discardCurrent(fs vfs.FS) error {
 
 	_, err := MoveAside(fs, d.path, currentDir, DiscardedName)
 	return err
+}
+
+// deleteDerivedRecords durably empties EventDir and UndoDir, whose records would otherwise pass for
+// those of another history's transactions with the same IDs. The directories stay, because EventDir
+// also says that inotify is in use.
+func (d *nameDir) deleteDerivedRecords(fs vfs.FS) error {
+	for _, name := range []string{EventDir, UndoDir} {
+		dir := path.Join(d.path, name)
+		entries, err := fs.ReadDir(dir)
+		if errors.Is(err, iofs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+
+		for _, entry := range entries {
+			if err := fs.Remove(path.Join(dir, entry.Name)); err != nil {
+				return err
+			}
+		}
+		if err := fs.SyncDir(dir); err != nil {
+			return err
+		}
+	}
+	return nil
 }

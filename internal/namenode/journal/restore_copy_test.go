@@ -3,6 +3,7 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"io"
 	"path"
 	"slices"
 	"testing"
@@ -47,6 +48,31 @@ func TestRestoreKeepsTheCopyAndLaterEditsOfItsHistory(t *testing.T) {
 			kept, err := loadEdits(disk, "/b")
 			require.NoError(t, err, pair)
 			require.Equal(t, old.edits, kept, "the old directory is intact; "+pair)
+		}
+	}
+}
+
+func TestRestoreKeepsEventAndUndoFilesOnlyOfItsOwnHistory(t *testing.T) {
+	derivedDirs := []string{path.Join("/a", EventDir), path.Join("/a", UndoDir)}
+	states := recordForkedStates(t)
+	for _, copied := range states {
+		copyDisk := newDiskWithCopy(t, copied)
+		for _, old := range states {
+			pair := fmt.Sprintf("copy of %s, name directory at %s", copied.name, old.name)
+			disk := cloneDiskAfterKill(old.disk)
+			for _, dir := range derivedDirs {
+				require.NoError(t, disk.MkdirAll(dir))
+				require.NoError(t, disk.Publish(path.Join(dir, "records"), func(io.Writer) error { return nil }))
+			}
+
+			restoreAndLoad(t, copyDisk, disk, pair)
+
+			isSameHistory := hasPrefix(old.edits, copied.edits) || hasPrefix(copied.edits, old.edits)
+			for _, dir := range derivedDirs {
+				files, err := disk.ReadDir(dir)
+				require.NoError(t, err, pair)
+				require.Equal(t, isSameHistory, len(files) > 0, "%s: %s", pair, dir)
+			}
 		}
 	}
 }
