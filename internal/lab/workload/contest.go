@@ -14,6 +14,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/wire/datatransfer"
 )
 
 // The number of clients that race on the same two paths, and of operations per client. To keep the
@@ -68,7 +69,7 @@ func classifyAnswer(callVerb verb, err error) answer {
 	switch kind := dfs.ErrorKind(err); {
 	case err == nil:
 		return answerOK
-	case callVerb == verbSync || callVerb == verbClose:
+	case callVerb == verbSync || callVerb == verbClose || callVerb == verbAbandon:
 		return answerUnknown // some of the bytes may have been written
 	case strings.Contains(err.Error(), "deleted concurrently"):
 		return answerUnknown // a retried append, whose first attempt succeeded
@@ -261,7 +262,6 @@ func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) e
 	if got != answerOK {
 		return err
 	}
-	defer func() { _ = out.Abort() }() // Abort never fails
 
 	writeAndFinish := func(callVerb verb, data []byte, finish func() error) error {
 		c := call{client: co.id, verb: callVerb, name: pathIndex, lease: open.lease}
@@ -290,7 +290,16 @@ func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) e
 	if err == nil {
 		err = writeAndFinish(verbClose, data, out.Close)
 	}
-	return err
+
+	// The imitation of hdfs-native asks the NameNode to close the file, and ignores the result.
+	if err != nil && datatransfer.HasNativeVariants(ctx) {
+		abandon := call{client: co.id, verb: verbAbandon, name: pathIndex, lease: open.lease}
+		_, _ = race.runAndRecordCall(abandon, func(*call) error { // this only returns errWriteFailed
+			return errors.Join(out.Abort(), errWriteFailed)
+		})
+		return err
+	}
+	return errors.Join(err, out.Abort())
 }
 
 func (co *contestant) open(ctx context.Context, callVerb verb, path string) (*client.Writer, error) {

@@ -19,6 +19,7 @@ const (
 	verbAppend    verb = "append"
 	verbSync      verb = "write and sync"
 	verbClose     verb = "write and close"
+	verbAbandon   verb = "abandon" // as hdfs-native does: it tries to close the file after a failed write
 	verbTruncate  verb = "truncate"
 	verbRename    verb = "rename away" // onto the other of the two paths, overwriting it
 	verbDelete    verb = "delete"
@@ -124,7 +125,7 @@ func (m *sequentialModel) apply(c *call) bool {
 		m.unlink(f)
 		*f = modelFile{exists: true, lease: c.lease, data: c.data}
 		return true
-	case verbSync, verbClose:
+	case verbSync, verbClose, verbAbandon:
 		return m.applyWrite(c)
 	}
 
@@ -176,17 +177,22 @@ func (f *modelFile) applyToClosedFile(c *call) bool {
 	return true
 }
 
-// applyWrite applies a sync or close, which needs the writer's lease.
+// applyWrite applies a call that needs the writer's lease.
 func (m *sequentialModel) applyWrite(c *call) bool {
 	for i := range m.files {
 		f := &m.files[i]
 		if f.lease != c.lease {
 			continue
 		}
-		if c.verb == verbClose {
+
+		switch c.verb {
+		case verbClose:
 			return f.closeAtLength(len(f.data))
+		case verbAbandon:
+			f.lease = 0 // as after a lease recovery, the next call that sees the length fixes it
+		default:
+			f.minLength = c.length
 		}
-		f.minLength = c.length
 		return true
 	}
 

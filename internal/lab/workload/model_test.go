@@ -25,6 +25,8 @@ func TestCheckHistory(t *testing.T) {
 		return c
 	}
 	unknownRemove := answered(remove, answerUnknown)
+	failedClose := answered(finish, answerUnknown)
+	abandon := call{verb: verbAbandon, lease: 1, answer: answerUnknown}
 
 	for _, test := range []struct {
 		name  string
@@ -42,6 +44,9 @@ func TestCheckHistory(t *testing.T) {
 		{"length changes after recovery", []call{create, read("abc"), stat(2)}, false},
 		{"takeover", []call{create, takeOver, {verb: verbClose, lease: 2}, read("abx")}, true},
 		{"two lease holders", []call{create, steal}, false},
+		{"failed close ends the file early", []call{create, failedClose, steal}, false},
+		{"abandoned file ends early", []call{create, failedClose, abandon, steal}, true},
+		{"abandoned file loses synced bytes", []call{create, sync, abandon, stat(1), read("a")}, false},
 		{"sync after takeover", []call{create, takeOver, sync}, false},
 		{"close after takeover", []call{create, takeOver, finish}, false},
 		{"writer follows a rename", []call{create, rename, sync, finish, missing}, true},
