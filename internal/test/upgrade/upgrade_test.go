@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -27,10 +28,13 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/lab/workload"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
+	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/testbin"
+	"redoubt/internal/wire/control"
 )
 
 const (
@@ -299,15 +303,68 @@ func TestUpgradeDowngradeAndRollback(t *testing.T) {
 	})
 	t.Run("three machines of 0.5.0", func(t *testing.T) {
 		skipUnlessAll(t)
-		testUpgrade(t, startThreeMachines(t, buildRevision(t, oldestRelease)))
+		testUpgrade(t, startThreeMachines(t, buildRevision(t, oldestRelease), 3))
 	})
 	t.Run("three machines of 0.6.0", func(t *testing.T) {
 		skipUnlessAll(t)
 		old := buildRevision(t, upgradingRelease)
-		c := startThreeMachines(t, old)
+		c := startThreeMachines(t, old, 3)
 		testUpgrade(t, c)
 		testLateDowngrade(t, c, old)
 	})
+	t.Run("three machines of 0.7.0", func(t *testing.T) {
+		skipUnlessAll(t)
+		testUpgrade(t, startThreeMachines(t, buildRevision(t, lastReleaseWithoutCopies), 3))
+	})
+	t.Run("three machines of 0.7.0 with one NameNode", func(t *testing.T) {
+		skipUnlessAll(t)
+		c := startThreeMachines(t, buildRevision(t, lastReleaseWithoutCopies), 1)
+		testUpgrade(t, c)
+		testLostNameDir(t, c)
+	})
+}
+
+// lastReleaseWithoutCopies is release 0.7.0, whose DataNodes keep no copy of the namespace.
+const lastReleaseWithoutCopies = "eea1ec508ea79a078494ce91ecc46e7248b13ca6"
+
+// waitForCopies waits until every DataNode has a copy of the namespace with all edits so far. The
+// load must be running. It does nothing with high availability, which needs no copies.
+func (c *cluster) waitForCopies() {
+	if len(c.NameNodes) > 1 {
+		return
+	}
+
+	now := time.Now().UnixMilli()
+	isCurrent := func(found protocol.NameCopy) bool { return found.SetAsideAt == 0 && found.EditedAt > now }
+	for _, dn := range c.DataNodes {
+		holder := control.NewNameCopyClient(control.ClientConfig{Addr: dn.RPCAddr, User: site.CurrentUser()})
+		c.waitUntil(dn.Name+" has a current copy of the namespace", func() bool {
+			reply, err := holder.ListNameCopies(c.t.Context())
+			return err == nil && slices.ContainsFunc(reply.Copies, isCurrent)
+		})
+		require.NoError(c.t, holder.Close())
+	}
+}
+
+// testLostNameDir deletes the name directory of a cluster of startThreeMachines, and restores it
+// from the array. The offer must not prefer the copy that the rollback has left behind.
+func testLostNameDir(t *testing.T, c *cluster) {
+	nn, arrayNode := c.NameNodes[0], c.DataNodes[2]
+	c.runUnderLoad([]*workload.Workload{c.newLoad("/d")}, c.waitForCopies)
+	before := slices.Concat(c.describeTree("/old"), c.describeTree("/c"))
+	nn.Kill()
+	require.NoError(t, os.RemoveAll(nn.Dir))
+
+	offer := fmt.Sprint(nn.Run(t.Context(), "recover", "--from", arrayNode.RPCAddr))
+	firstChoice := regexp.MustCompile(`--choice (\S+)`).FindStringSubmatch(offer)
+	require.NotNil(t, firstChoice, offer)
+	require.NoError(t, nn.Run(t.Context(), "recover", "--from", arrayNode.RPCAddr, "--choice", firstChoice[1]))
+
+	c.start(nn, nn.Programs, "run")
+	c.waitUntil("the DataNodes have reported", func() bool {
+		return process.CheckBlockReports(t.Context(), c.admin, c.DataNodes...) == nil
+	})
+	require.Equal(t, before, slices.Concat(c.describeTree("/old"), c.describeTree("/c")))
 }
 
 // testLateDowngrade starts the programs in old on a cluster of startThreeMachines that has been
@@ -349,12 +406,12 @@ func testLateDowngrade(t *testing.T, c *cluster, old string) {
 	require.Regexp(t, "^x+tail$", string(data))
 }
 
-// startThreeMachines starts three NameNodes and three DataNodes with default timeouts, so no
+// startThreeMachines starts the NameNodes and three DataNodes with default timeouts, so no
 // pipeline has a spare. The last DataNode has only an array, whose disks are its subdirectories a, b
 // and c. The directory /b uses RAID-5 across nodes.
-func startThreeMachines(t *testing.T, bin string) *cluster {
+func startThreeMachines(t *testing.T, bin string, nameNodes int) *cluster {
 	c := newClusterFromConfig(t, process.ClusterConfig{
-		Dir: t.TempDir(), NameNodes: 3, DataNodes: 3, Programs: bin,
+		Dir: t.TempDir(), NameNodes: nameNodes, DataNodes: 3, Programs: bin,
 		Settings: []string{"dfs.namenode.fs-limits.min-block-size=1k",
 			"redoubt.raid.encode.delay=1s"},
 	})
@@ -387,6 +444,7 @@ func testUpgrade(t *testing.T, c *cluster) {
 	c.runUnderLoad(loads, func() {
 		require.Equal(t, client.RollingReady, c.runStep(client.RollingPrepare))
 		c.install(current, c.Servers()...)
+		c.waitForCopies()
 		c.install(previous, slices.Concat(c.DataNodes, c.NameNodes)...)
 		c.runStep(client.RollingFinalize)
 	})
@@ -394,7 +452,10 @@ func testUpgrade(t *testing.T, c *cluster) {
 	t.Log("upgrade and rollback")
 	c.runStep(client.RollingPrepare)
 	prepared := c.describeTree("/")
-	c.runUnderLoad(loads, func() { c.install(current, c.Servers()...) })
+	c.runUnderLoad(loads, func() {
+		c.install(current, c.Servers()...)
+		c.waitForCopies()
+	})
 	require.NotEqual(t, prepared, c.describeTree("/"))
 	for _, s := range c.Servers() {
 		s.Kill()
@@ -417,6 +478,7 @@ func testUpgrade(t *testing.T, c *cluster) {
 	c.runUnderLoad([]*workload.Workload{c.newLoad("/c")}, func() {
 		c.runStep(client.RollingPrepare)
 		c.install(current, c.Servers()...)
+		c.waitForCopies()
 		require.Equal(t, client.RollingReady, c.runStep(client.RollingQuery), "no second rollback")
 		c.runStep(client.RollingFinalize)
 		require.Equal(t, client.RollingNone, c.runStep(client.RollingQuery))
