@@ -66,6 +66,7 @@ func TestInstallationAndUpgradeGuidesAcrossHosts(t *testing.T) {
 	client.runUntil("^/before", "fs -cat /before")
 	upgrade()
 	client.run(g.findCode("-rollingUpgrade finalize"))
+	require.Regexp(t, `"FeatureLevel" *: *\d+`, client.run(g.findCode("::FeatureLevel")))
 	client.requireRemoteAccess("namenode.example.com:9870", "/after")
 }
 
