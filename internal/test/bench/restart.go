@@ -128,7 +128,7 @@ func logEdits(ctx context.Context, s hdfsStore, count int) error {
 
 // run starts the NameNode, waits until it serves path, calls use, and kills the NameNode.
 func (n *loneNameNode) run(ctx context.Context, path string, use func(s hdfsStore, pid int, startup time.Duration) error) error {
-	args := []string{filepath.Join(n.runner.bin, "namenode"), "run", "--audit-log=none", "--pprof"}
+	args := []string{filepath.Join(n.runner.bin, "namenode"), "run", "--pprof"}
 	if n.name == hadoop {
 		args = []string{n.runner.hadoopScript, "java", "org.apache.hadoop.hdfs.server.namenode.NameNode"}
 	}

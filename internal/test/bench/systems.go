@@ -45,14 +45,14 @@ var systemTypes = []struct {
 	name, settings, durable string
 	start                   func(*runner, context.Context, *system) error
 }{
-	{redoubt, "No audit log", "Name, data and checksums", (*runner).startRedoubt},
+	{redoubt, "Defaults, but 0.4.1-dev had no audit log", "Name, data and checksums", (*runner).startRedoubt},
 	{name: redoubtHA, start: (*runner).startRedoubt},
 	{name: redoubtOneThread, start: (*runner).shareRedoubt},
 	{name: redoubtArray, start: (*runner).startRedoubt},
 	{name: redoubtParity, start: (*runner).startRedoubt},
 	{name: forwarder, start: (*runner).startForwarder},
 	{name: baseline, start: (*runner).startRedoubt},
-	{hadoop, "No audit log, `dfs.datanode.synconclose=false` (the default)",
+	{hadoop, "Defaults: no audit log, `dfs.datanode.synconclose=false`",
 		"Name only; data only after `hsync`", (*runner).startHadoop},
 	{seaweedSync, "Filer on LevelDB, `fsync=true`", "Data, but not the name or the volume's index",
 		(*runner).startSeaweed},
@@ -220,11 +220,7 @@ func (r *runner) startRedoubt(ctx context.Context, s *system) error {
 		c.NameNodes[0].Settings = append(c.NameNodes[0].Settings, "redoubt.external.address="+externalAddr)
 	}
 	err = c.StartWith(ctx, func(server *process.Server) error {
-		args := []string{"run", "--log-level=warn"}
-		if slices.Contains(c.NameNodes, server) {
-			args = append(args, "--audit-log=none")
-		}
-		return r.startServer(s, nil, server.CommandLine(args...)...)
+		return r.startServer(s, nil, server.CommandLine("run", "--log-level=warn")...)
 	})
 	if err != nil {
 		return s.addLog(err)
