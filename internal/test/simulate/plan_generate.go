@@ -244,6 +244,13 @@ func (g *planGenerator) fileCreationRound() Round {
 	info, _ := findFaultInfo(randomChoice[FaultKind](g.rng, "kill-datanode", "kill-namenode"))
 	crash := g.randomFaultStep(info)
 	crash.Fault.Duration = min(crash.Fault.Duration, 2*time.Second)
+
+	// colinmarc/hdfs recovers no pipeline, so no cluster can hide a DataNode's crash from it.
+	if g.shape.ColinmarcCalls && info.Kind == "kill-datanode" {
+		for i := range round {
+			round[i].Required = false
+		}
+	}
 	return slices.Insert(round, 1+g.rng.IntN(len(round)), crash)
 }
 
