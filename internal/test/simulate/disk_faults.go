@@ -339,6 +339,9 @@ func (in *injection) corruptRandomFile(d *Disk, match func(string) bool, corrupt
 	in.c.reportDamage(d, name)
 	changed := corrupt(in, slices.Clone(old))
 	in.c.recordLostLogRecords(d, name, old, changed)
+	if len(changed) == 0 {
+		d.markLostRecordsUndetectable(name)
+	}
 	err = rewriteChangedSectors(mem, name, old, changed)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node may just have removed the file
 		in.c.recordFailure(fmt.Errorf("corrupt %s on %v: %w", name, d.Node, err))

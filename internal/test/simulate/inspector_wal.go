@@ -130,16 +130,30 @@ func (c *Cluster) recordLostLogRecords(d *Disk, file string, before, after []byt
 type lostRecord struct {
 	id      dfs.BlockID
 	segment string
+	// isUndetectable says that the fault has left the segment empty, as an idle checkpoint does.
+	isUndetectable bool
+}
+
+// markLostRecordsUndetectable notes that a fault has truncated a segment to zero bytes. A DataNode
+// that opens the volume before its next checkpoint cannot know which replicas it should sync.
+func (d *Disk) markLostRecordsUndetectable(segment string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range d.lostRecords {
+		if d.lostRecords[i].segment == segment {
+			d.lostRecords[i].isUndetectable = true
+		}
+	}
 }
 
 // hasLostLogRecord reports whether a fault has destroyed a record of the block in a segment that
-// has not been checkpointed since.
+// has not been checkpointed since, or without a trace.
 func (d *Disk) hasLostLogRecord(id dfs.BlockID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.ContainsFunc(d.lostRecords, func(r lostRecord) bool {
 		_, err := d.mem.Stat(r.segment)
-		return r.id == id && err == nil
+		return r.id == id && (err == nil || r.isUndetectable)
 	})
 }
 
