@@ -305,9 +305,9 @@ func (mt *modelTest) truncateRandomFile() {
 	to := rapid.Int64Range(0, size+1).Draw(mt.rt, "to")
 	r, err := mt.apply(&op.Truncate{File: id, Length: to, Holder: "t", Machine: "m"})
 	up, _ := dfs.SplitPath(path)
-	ok := !n.striped && n.holder == "" && to <= size &&
-		mt.m.fitsQuotas(up, 0, 0, "", mt.m.storageTypeUsage(path, n.truncateQuotaDelta(to))...) ||
-		n.truncateTo == to
+	growth := n.truncateQuotaDelta(to)
+	fitsQuotas := mt.m.fitsQuotas(up, 0, growth*n.replicationFactor(), "", mt.m.storageTypeUsage(path, growth)...)
+	ok := !n.striped && n.holder == "" && to <= size && fitsQuotas || n.truncateTo == to
 	mt.requireSuccessMatchesModel(err, ok, "truncate %s to %d of %d", path, to, size)
 	if !ok || n.truncateTo >= 0 || to == size {
 		return
