@@ -123,7 +123,10 @@ func formatJournalNodeAdvice(cfg *namenode.Config) string {
 func (t offlineTool) reportDiscarded(cfg *namenode.Config) func() {
 	dirs := slices.Concat(cfg.NameDirs, cfg.Durable.EditsDirs)
 	before := journal.ListDiscarded(cfg.FS, dirs)
-	advice := "rename it to current to restore it, or delete it"
+
+	// The event and undo files of one history would pass for those of another.
+	advice := fmt.Sprintf("delete it once the cluster works. To restore it instead, rename it to current, "+
+		"and delete any directories %s and %s beside it", journal.EventDir, journal.UndoDir)
 	if cfg.Group != nil {
 		advice = "delete it once the cluster works, and never start a NameNode on it while its peers run"
 	}

@@ -76,6 +76,10 @@ func TestRecoverFromRestoresLostNameDir(t *testing.T) {
 		require.Zero(t, code, errText)
 		require.Contains(t, out, "Restored cluster "+cluster)
 
+		// A second restore finds a namespace to move aside.
+		_, out, errText = runRecover("--from", from, "--choice", choice)
+		require.Contains(t, out, "rename it to current, and delete any directories changes and past", errText)
+
 		require.NoError(t, c.NameNodeHandle(0).StartOnSamePorts(t.Context()))
 		require.NoError(t, c.WaitReady(t.Context()), "no forceExit is needed")
 		content, err := fs.ReadFile(c.FS(), "file")
