@@ -150,8 +150,13 @@ func TestStatusDescribesCopies(t *testing.T) {
 		require.Equal(t, []string{"namespace on 10.0.0.1:9867, 10.0.0.2:9867 (current)"}, describe())
 		require.Equal(t, []string{
 			"10.0.0.2:9867 keeps a namespace up to transaction 7 of 1970-01-01 00:01 UTC until 1970-01-08 00:02 UTC",
-			"to return to one, stop the NameNode and run namenode recover --from 10.0.0.2:9867",
+			"these have edits that the NameNode lacks; after a rollback or restore, no action is needed",
+			"to give up the current namespace for one, stop the NameNode and run namenode recover --from 10.0.0.2:9867",
 		}, tc.ClusterStatus(ctx).Copies.DescribeSetAside())
+
+		// The newest copy may be on any of them.
+		tc.nodes[0].reportCopy(report)
+		require.Regexp(t, "--from 10.0.0.1:9867,10.0.0.2:9867]$", tc.ClusterStatus(ctx).Copies.DescribeSetAside())
 
 		tc.mkdir("root", "/later", 0o755)
 		time.Sleep(2 * time.Second)

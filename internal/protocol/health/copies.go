@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -94,8 +95,8 @@ func (c *Copy) describeAge() string {
 	return age
 }
 
-// DescribeSetAside returns a phrase for each of the first copies that are set aside, and one that
-// says how to restore them.
+// DescribeSetAside returns a phrase for each of the first copies that are set aside, and two that
+// say why they exist and how to restore them.
 func (c *Copies) DescribeSetAside() (phrases []string) {
 	formatTime := func(millis int64) string { return time.UnixMilli(millis).UTC().Format("2006-01-02 15:04 MST") }
 	for i, aside := range c.SetAside {
@@ -114,9 +115,18 @@ func (c *Copies) DescribeSetAside() (phrases []string) {
 			fmt.Sprintf("%s keeps %s until %s", aside.DataNode, what, formatTime(aside.ExpiresAt)))
 	}
 
-	if len(phrases) > 0 {
-		phrases = append(phrases,
-			"to return to one, stop the NameNode and run namenode recover --from "+c.SetAside[0].DataNode)
+	if len(phrases) == 0 {
+		return nil
 	}
-	return phrases
+
+	var holders []string
+	for _, aside := range c.SetAside {
+		if !slices.Contains(holders, aside.DataNode) {
+			holders = append(holders, aside.DataNode)
+		}
+	}
+	return append(phrases,
+		"these have edits that the NameNode lacks; after a rollback or restore, no action is needed",
+		"to give up the current namespace for one, stop the NameNode and run namenode recover --from "+
+			strings.Join(holders, ","))
 }
