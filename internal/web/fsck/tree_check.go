@@ -165,7 +165,7 @@ func (c *checker) reportNewerVersions(file *protocol.FileHealth) {
 		newer := &block.Newer[0]
 		c.printWarning("%s: DataNode %s has a newer version of %s, with %d bytes instead of %d, "+
 			"because the edits that changed it are lost. -delete spares the file. "+
-			"To save what there is, run: fs -get -ignoreCrc %s\n",
+			"To save the file as far as the NameNode knows it, run: fs -get -ignoreCrc %s\n",
 			file.Path, newer.Node.TransferAddr(), block.ID, newer.Length, block.Length, shellquote.Quote(file.Path))
 	}
 }
