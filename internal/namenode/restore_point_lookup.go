@@ -133,7 +133,7 @@ func (m *restorePointManager) findOrCreateRestorePoint(
 // would show that only as "no such file".
 func historyUnavailableError(preceding protocol.RestorePoint) error {
 	return dfs.Errorf(dfs.Other, "There is no history for that time: there was no history window, "+
-		"another NameNode has the history, or the disk was full. "+
+		"another NameNode has the history, the namespace was restored, or the disk was full. "+
 		"The last restore point before it is %s of %s, transaction %d.",
 		preceding.Name, time.UnixMilli(preceding.Time).Format(time.DateTime), preceding.TxID)
 }
