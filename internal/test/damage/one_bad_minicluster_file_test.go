@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/client"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
-	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 	"redoubt/vfs"
 )
@@ -47,10 +47,7 @@ func miniclusterConfig(dir string, nameNodes int) minicluster.Config {
 		Datanodes: -1,
 		HTTPPort:  -1,
 		KMS:       true,
-		NameNode: func(cfg *namenode.Config) {
-			cfg.Superuser = root.User
-			cfg.Durable.FillChunk = 16 << 10
-		},
+		NameNode:  func(cfg *namenode.Config) { cfg.Durable.FillChunk = 16 << 10 },
 	}
 }
 
@@ -60,8 +57,7 @@ func runAndStopMinicluster(t *testing.T, nameNodes int) string {
 	cluster, err := minicluster.New(t.Context(), miniclusterConfig(dir, nameNodes))
 	require.NoError(t, err)
 
-	_, err = cluster.NameNode().Mkdirs(t.Context(), root, &protocol.MkdirsRequest{Path: "/kept", Mode: 0o755})
-	require.NoError(t, err)
+	require.NoError(t, cluster.Client().Mkdirs(t.Context(), "/kept", client.MkdirsOptions{}))
 	require.NoError(t, cluster.Close())
 	return dir
 }
@@ -102,10 +98,11 @@ func checkDamagedMinicluster(t *testing.T, stopped string, nameNodes int, file, 
 	}
 	defer func() { require.NoError(t, cluster.Close()) }()
 
-	// A clean stop saves an fsimage, so no single file has the only copy of an edit.
-	require.Contains(t, dumpNamespace(t, cluster.NameNode()), "/kept")
-	_, err = cluster.NameNode().Mkdirs(t.Context(), root, &protocol.MkdirsRequest{Path: "/new", Mode: 0o755})
+	// A clean stop saves an fsimage, so no single file has the only copy of an edit. The client
+	// follows a failover, which a busy machine can cause at any time.
+	_, err = cluster.Client().Stat(t.Context(), "/kept")
 	require.NoError(t, err)
+	require.NoError(t, cluster.Client().Mkdirs(t.Context(), "/new", client.MkdirsOptions{}))
 }
 
 // sweepMinicluster tries every damage on each file that isSwept selects. The short form only
