@@ -100,7 +100,10 @@ func TestEveryRedundancySchemeWorksAndSurvivesADataNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startCluster(t, minicluster.Config{Datanodes: 5, Settings: []string{"dfs.block.access.token.enable=true"}})
+
+			// The commands to encode and to delete come with heartbeats, which would be 30 s apart.
+			settings := []string{"dfs.block.access.token.enable=true", "dfs.heartbeat.interval=500ms"}
+			c := startCluster(t, minicluster.Config{Datanodes: 5, Settings: settings})
 			cl, data := openOutside(t, c), randomBytes(4*blockSize+1000)
 			require.NoError(t, cl.Admin().EnableECPolicy(t.Context(), "RS-3-2-1024k"))
 			opt.BlockSize = blockSize
