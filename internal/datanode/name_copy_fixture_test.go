@@ -31,13 +31,13 @@ type fakeNameDir struct {
 	fs *vfs.Mem
 
 	mu      sync.Mutex
-	listing protocol.NameCopy
+	listing protocol.NameManifest
 	readErr error // the error of every read
 }
 
 func newFakeNameDir(t *testing.T, epoch uint64, edits int) *fakeNameDir {
 	d := &fakeNameDir{t: t, fs: vfs.NewMem()}
-	d.listing = protocol.NameCopy{Cluster: testCluster, Epochs: []protocol.EpochStart{{Epoch: epoch, First: 1}}}
+	d.listing = protocol.NameManifest{Cluster: testCluster, Epochs: []protocol.EpochStart{{Epoch: epoch, First: 1}}}
 	d.checkpoint()
 	for range edits {
 		d.logEdit(10)
@@ -85,7 +85,7 @@ func (d *fakeNameDir) setReadError(err error) {
 	d.readErr = err
 }
 
-func (d *fakeNameDir) describe() *protocol.NameCopy {
+func (d *fakeNameDir) describe() *protocol.NameManifest {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return new(d.listing)
@@ -115,7 +115,7 @@ func (nn *fakeNameNode) nameDir() *fakeNameDir {
 }
 
 func (nn *fakeNameNode) ListNameCopies(context.Context, *control.ListNameCopiesRequest) (*control.ListNameCopiesReply, error) {
-	return &control.ListNameCopiesReply{Copies: []protocol.NameCopy{*nn.nameDir().describe()}}, nil
+	return &control.ListNameCopiesReply{Copies: []protocol.NameManifest{*nn.nameDir().describe()}}, nil
 }
 
 // errHang is a read error that makes the NameNode never respond.

@@ -428,7 +428,7 @@ func (f *follower) runPass(source *control.NameCopyClient) bool {
 }
 
 // listNameNodeFiles returns the NameNode's listing. Its errors are like those of Copy.Pull.
-func (f *follower) listNameNodeFiles(ctx context.Context, source *control.NameCopyClient) (*protocol.NameCopy, error) {
+func (f *follower) listNameNodeFiles(ctx context.Context, source *control.NameCopyClient) (*protocol.NameManifest, error) {
 	reply, err := source.ListNameCopies(ctx)
 	if err == nil && len(reply.Copies) != 1 {
 		err = fmt.Errorf("the NameNode lists %d namespaces", len(reply.Copies))
@@ -500,7 +500,7 @@ func (f *follower) startVerificationIfDue() {
 // isImageDue reports whether to fetch the NameNode's newer image now. A busy NameNode can log many
 // times the size of its image in an hour. So the follower does not wait once the log is the larger
 // of the two, which bounds the copy's size and at most doubles the traffic.
-func (f *follower) isImageDue(from *protocol.NameCopy) bool {
+func (f *follower) isImageDue(from *protocol.NameManifest) bool {
 	open := f.open
 	if open.jobDone != nil || !open.copy.HasOlderImage(from) {
 		return false
@@ -515,7 +515,7 @@ func (f *follower) isImageDue(from *protocol.NameCopy) bool {
 }
 
 // startImageFetch fetches a newer image, which lets a later pass drop the segments before it.
-func (f *follower) startImageFetch(source namecopy.Source, from *protocol.NameCopy) {
+func (f *follower) startImageFetch(source namecopy.Source, from *protocol.NameManifest) {
 	open := f.open
 	source = throttledSource{source, throttle.New(imageBandwidth)}
 	f.lastImageAt = time.Now()

@@ -163,7 +163,7 @@ func (dn *DataNode) findNameCopy(req *protocol.NameFileRequest) (namecopy.Dir, e
 type localCopy struct {
 	volume    blockstore.GuestVolume
 	dir       namecopy.Dir
-	described *protocol.NameCopy // nil if the copy is unfinished or unreadable
+	described *protocol.NameManifest // nil if the copy is unfinished or unreadable
 }
 
 func (c *localCopy) id() string { return formatNameCopyID(c.volume.Name(), c.dir) }

@@ -5,7 +5,7 @@
 //
 // A copy holds the NameNode's files byte for byte, and a manifest that lists them:
 //
-//	manifest             the protocol.NameCopy
+//	manifest             the protocol.NameManifest
 //	fsimage_N            the state after transaction N
 //	edits_M-N            finalized segments
 //	edits_inprogress_M   the open segment, up to the size in the manifest
@@ -49,7 +49,7 @@ const DirName = "namespace"
 // ManifestName is the name of the file that lists a copy's other files.
 const ManifestName = "manifest"
 
-// The manifest is the magic number, a protocol.NameCopy as a msgpack array of its fields, and the
+// The manifest is the magic number, a protocol.NameManifest as a msgpack array of its fields, and the
 // big-endian CRC32C of both. The magic number ends with the format's version.
 const (
 	manifestMagic   = "RDBTCOPY\x01"
@@ -119,7 +119,7 @@ func (d Dir) SetAsideAt() int64 {
 
 // Describe reads the manifest, and uses d.Path as the copy's ID. The error wraps fs.ErrNotExist if
 // the directory has no copy yet, and is of kind dfs.Corrupt if the manifest is corrupt.
-func (d Dir) Describe() (*protocol.NameCopy, error) {
+func (d Dir) Describe() (*protocol.NameManifest, error) {
 	name := path.Join(d.Path, ManifestName)
 	file, err := vfs.ReadFile(d.FS, name, maxManifestSize)
 	if err != nil {
@@ -135,7 +135,7 @@ func (d Dir) Describe() (*protocol.NameCopy, error) {
 		return nil, dfs.Errorf(dfs.IncorrectVersion, "%s was written by a newer release", name)
 	}
 
-	described := new(protocol.NameCopy)
+	described := new(protocol.NameManifest)
 	if err := codec.NewDecoderBytes([]byte(encoded), manifestHandle).Decode(described); err != nil {
 		return nil, dfs.Errorf(dfs.Corrupt, "%s: %v", name, err)
 	}
@@ -143,7 +143,7 @@ func (d Dir) Describe() (*protocol.NameCopy, error) {
 	return described, nil
 }
 
-func (d Dir) writeManifest(described protocol.NameCopy) error {
+func (d Dir) writeManifest(described protocol.NameManifest) error {
 	described.ID, described.SetAsideAt = "", 0 // both follow from the directory's path
 	var encoded []byte
 	codec.NewEncoderBytes(&encoded, manifestHandle).MustEncode(&described) // all types are encodable
@@ -168,7 +168,7 @@ func (d Dir) ReadNameFile(_ context.Context, req *protocol.NameFileRequest) ([]b
 // ReadListedFile serves a request from a directory with the files that described lists. It reads no
 // other file, and nothing beyond a file's listed size.
 func ReadListedFile(
-	fs vfs.FS, dir string, described *protocol.NameCopy, req *protocol.NameFileRequest,
+	fs vfs.FS, dir string, described *protocol.NameManifest, req *protocol.NameFileRequest,
 ) ([]byte, error) {
 	files := listFiles(described)
 	i := slices.IndexFunc(files, func(f protocol.NameFile) bool { return f.Name == req.Name })
@@ -193,12 +193,12 @@ func ReadListedFile(
 	return data[:n], nil
 }
 
-func listFiles(described *protocol.NameCopy) []protocol.NameFile {
+func listFiles(described *protocol.NameManifest) []protocol.NameFile {
 	return append([]protocol.NameFile{described.Image}, described.Segments...)
 }
 
 // CountBytes returns the size of the files that a copy lists.
-func CountBytes(described *protocol.NameCopy) (bytes int64) {
+func CountBytes(described *protocol.NameManifest) (bytes int64) {
 	for _, file := range listFiles(described) {
 		bytes += file.Size
 	}
@@ -276,7 +276,7 @@ func (d Dir) verifyImage(name string, txid dfs.TxID, cluster dfs.ClusterInfo) er
 }
 
 // verifySegment reads the listed bytes of a segment.
-func (d Dir) verifySegment(described *protocol.NameCopy, listed protocol.NameFile) error {
+func (d Dir) verifySegment(described *protocol.NameManifest, listed protocol.NameFile) error {
 	file, err := d.FS.Open(path.Join(d.Path, listed.Name))
 	if err != nil {
 		return err
@@ -298,7 +298,7 @@ func parseSegment(listed protocol.NameFile) editlog.Segment {
 }
 
 // findLastTxID returns the last transaction of a segment that described lists.
-func findLastTxID(described *protocol.NameCopy, listed protocol.NameFile) dfs.TxID {
+func findLastTxID(described *protocol.NameManifest, listed protocol.NameFile) dfs.TxID {
 	if segment := parseSegment(listed); !segment.InProgress {
 		return segment.Last
 	}

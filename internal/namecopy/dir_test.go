@@ -16,7 +16,7 @@ import (
 
 // A copy may be all that is left of a namespace, so every later release must read its manifest.
 func TestManifestOfRelease080StaysReadable(t *testing.T) {
-	want := protocol.NameCopy{
+	want := protocol.NameManifest{
 		ID:            "/copy",
 		Cluster:       dfs.ClusterInfo{ClusterID: "CID-a", PoolID: "BP-a", NamespaceID: 7},
 		Epochs:        []protocol.EpochStart{{Epoch: 1 << 32, First: 1}, {Epoch: 2<<32 | 5, First: 401}},

@@ -40,7 +40,7 @@ type Copy struct {
 	imageSlot chan struct{}
 
 	mu        sync.Mutex
-	described *protocol.NameCopy // the manifest, or nil if there is none yet; immutable
+	described *protocol.NameManifest // the manifest, or nil if there is none yet; immutable
 	// newerImage is an image that PullNewerImage has stored, and that the manifest lacks so far.
 	newerImage *protocol.NameFile
 	isCorrupt  bool // Verify has failed since the files were last replaced
@@ -74,7 +74,7 @@ func Open(dir Dir, checkSpace func(bytes int64) error) (*Copy, error) {
 }
 
 // Describe returns the copy's manifest, which must not be modified, or nil if it has none yet.
-func (c *Copy) Describe() *protocol.NameCopy {
+func (c *Copy) Describe() *protocol.NameManifest {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.described
@@ -87,7 +87,7 @@ func (c *Copy) Describe() *protocol.NameCopy {
 // After an error, the copy has at least the transactions that it had. The error is ErrOtherHistory,
 // wraps a *SourceError, or reports a corrupt source or a failure of the copy's own disk. After the
 // last of these, the caller must Open the copy again.
-func (c *Copy) Pull(ctx context.Context, src Source, from *protocol.NameCopy) error {
+func (c *Copy) Pull(ctx context.Context, src Source, from *protocol.NameManifest) error {
 	if err := checkListing(from); err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func isLogUnusable(err error) bool {
 }
 
 // HasOlderImage reports whether PullNewerImage would fetch the image of from.
-func (c *Copy) HasOlderImage(from *protocol.NameCopy) bool {
+func (c *Copy) HasOlderImage(from *protocol.NameManifest) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.described == nil || c.newerImage != nil || !from.Continues(c.described) {
@@ -162,7 +162,7 @@ func (c *Copy) HasOlderImage(from *protocol.NameCopy) bool {
 
 // PullNewerImage fetches the source's image if that is newer than the copy's. The next Pull then
 // drops the segments before it, which keeps the copy small and quick to load.
-func (c *Copy) PullNewerImage(ctx context.Context, src Source, from *protocol.NameCopy) error {
+func (c *Copy) PullNewerImage(ctx context.Context, src Source, from *protocol.NameManifest) error {
 	if err := checkListing(from); err != nil || !c.HasOlderImage(from) {
 		return err
 	}
@@ -218,7 +218,7 @@ func (c *Copy) markCorruptIfListed(name string) bool {
 
 // checkListing rejects a listing with other names than those of images and segments. The names
 // become paths in the copy's directory.
-func checkListing(from *protocol.NameCopy) error {
+func checkListing(from *protocol.NameManifest) error {
 	txid, isValid := fsimage.ParseImageFileName(from.Image.Name)
 	isValid = isValid && txid <= from.TxID
 	for i, file := range from.Segments {
@@ -238,7 +238,7 @@ type pull struct {
 	*Copy
 	ctx  context.Context
 	src  Source
-	from *protocol.NameCopy
+	from *protocol.NameManifest
 }
 
 // restartFromImage rebuilds the copy from the source's image and the segments after it. The old
@@ -254,7 +254,7 @@ func (p *pull) restartFromImage() error {
 		}
 	}
 
-	fresh := protocol.NameCopy{Cluster: p.from.Cluster, TxID: txid, Image: p.from.Image}
+	fresh := protocol.NameManifest{Cluster: p.from.Cluster, TxID: txid, Image: p.from.Image}
 	if err := p.commit(&fresh); err != nil {
 		return err
 	}
@@ -270,7 +270,7 @@ func (p *pull) restartFromImage() error {
 
 // extendLog adds the source's later transactions to the files that next lists. It commits each
 // segment, so that a long pull keeps its progress.
-func (p *pull) extendLog(next protocol.NameCopy) error {
+func (p *pull) extendLog(next protocol.NameManifest) error {
 	for _, file := range p.from.Segments {
 		segment, last := parseSegment(file), findLastTxID(p.from, file)
 		finished, open := splitOpenSegment(next.Segments)
@@ -318,7 +318,7 @@ func splitOpenSegment(segments []protocol.NameFile) (finalized []protocol.NameFi
 
 // commit completes next and makes it the manifest. It then removes the files that are no longer
 // needed. It writes nothing if next has fewer transactions than the manifest, or nothing new.
-func (p *pull) commit(next *protocol.NameCopy) error {
+func (p *pull) commit(next *protocol.NameManifest) error {
 	p.mu.Lock()
 	old, newerImage, isCorrupt := p.described, p.newerImage, p.isCorrupt
 	p.mu.Unlock()
@@ -353,8 +353,8 @@ func (p *pull) commit(next *protocol.NameCopy) error {
 }
 
 // copyLogState completes a manifest with what the source says about its log up to next.TxID.
-func (p *pull) copyLogState(next, old *protocol.NameCopy) {
-	old = cmp.Or(old, new(protocol.NameCopy))
+func (p *pull) copyLogState(next, old *protocol.NameManifest) {
+	old = cmp.Or(old, new(protocol.NameManifest))
 	next.ID = p.dir.Path
 	next.Epochs = slices.DeleteFunc(slices.Clone(p.from.Epochs), func(start protocol.EpochStart) bool {
 		return start.First > next.TxID
@@ -370,7 +370,7 @@ func (p *pull) copyLogState(next, old *protocol.NameCopy) {
 
 // removeSupersededFiles removes the files of the old manifest, and the fetched image, unless the
 // next manifest lists them. Both may be nil.
-func (p *pull) removeSupersededFiles(old *protocol.NameCopy, image *protocol.NameFile, next *protocol.NameCopy) error {
+func (p *pull) removeSupersededFiles(old *protocol.NameManifest, image *protocol.NameFile, next *protocol.NameManifest) error {
 	var superseded []protocol.NameFile
 	if old != nil {
 		superseded = listFiles(old)
@@ -488,7 +488,7 @@ func (p *pull) appendToOpenSegment(listed protocol.NameFile, offset int64, next 
 
 // openSegment verifies the header of a segment that described lists, and returns its reader.
 func openSegment(
-	contents io.ReaderAt, described *protocol.NameCopy, listed protocol.NameFile,
+	contents io.ReaderAt, described *protocol.NameManifest, listed protocol.NameFile,
 ) (*editlog.Reader, error) {
 	reader, err := editlog.NewReader(contents, parseSegment(listed), &described.Cluster)
 	if err != nil {
@@ -504,7 +504,7 @@ func openSegment(
 }
 
 // copyBatches writes the remaining batches of a segment to w, each once it has been verified.
-func copyBatches(w io.Writer, reader *editlog.Reader, described *protocol.NameCopy, listed protocol.NameFile) error {
+func copyBatches(w io.Writer, reader *editlog.Reader, described *protocol.NameManifest, listed protocol.NameFile) error {
 	if err := reader.CopyBatches(w); err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ type copyHolder struct {
 }
 
 // recordProgress compares the reported copy with the NameNode's history, which is nil if unknown.
-func (h *copyHolder) recordProgress(history *protocol.NameCopy, now time.Time) {
+func (h *copyHolder) recordProgress(history *protocol.NameManifest, now time.Time) {
 	position := h.report.Position
 	h.isContinued = h.report.HasCopy && history != nil && history.Includes(position)
 	if !h.isContinued {
@@ -177,7 +177,7 @@ type copyHeartbeat struct {
 // DataNode. history is the NameNode's, taken after the heartbeat arrived. It is nil if the DataNode
 // has no copy, or if the NameNode cannot compare a copy with its log.
 func (t *copyTracker) recordHeartbeat(
-	beat *copyHeartbeat, history *protocol.NameCopy, phase copyPhase, now time.Time,
+	beat *copyHeartbeat, history *protocol.NameManifest, phase copyPhase, now time.Time,
 ) protocol.NameCopyOrder {
 	t.mu.Lock()
 	defer t.mu.Unlock()

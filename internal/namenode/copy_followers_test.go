@@ -107,7 +107,7 @@ func TestDecideCopyOrder(t *testing.T) {
 
 func TestCopyIsCurrentUnderContinuousLoad(t *testing.T) {
 	const heartbeat = 3 * time.Second
-	now, history := holderTime, &protocol.NameCopy{TxID: 1000}
+	now, history := holderTime, &protocol.NameManifest{TxID: 1000}
 	tracker := newCopyTracker(1, heartbeat, func(string) bool { return true }, now)
 	isCurrentAt := func(txid dfs.TxID) bool {
 		now, history.TxID = now.Add(heartbeat), history.TxID+300

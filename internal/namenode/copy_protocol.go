@@ -32,7 +32,7 @@ func (n *NameNode) orderNameCopy(
 		phase = copiesFirstStart
 	}
 
-	var history *protocol.NameCopy
+	var history *protocol.NameManifest
 	if req.NameCopy.HasCopy {
 		history = n.describeHistory()
 	}
@@ -66,7 +66,7 @@ func (n *NameNode) chooseDeletionHold(ctx context.Context, uuid string) time.Dur
 
 // describeHistory returns the history of the edit log. It returns nil for a Raft peer, which may
 // have received its namespace without one, and so cannot prove that it has the edits of a copy.
-func (n *NameNode) describeHistory() *protocol.NameCopy {
+func (n *NameNode) describeHistory() *protocol.NameManifest {
 	if local, ok := n.journal.(*journal.Journal); ok {
 		return local.DescribeHistory()
 	}
@@ -112,7 +112,7 @@ func (n *NameNode) ListNameCopies(
 	if err != nil {
 		return nil, err
 	}
-	return &control.ListNameCopiesReply{Copies: []protocol.NameCopy{*described}}, nil
+	return &control.ListNameCopiesReply{Copies: []protocol.NameManifest{*described}}, nil
 }
 
 // ReadNameFile reads a part of a file that ListNameCopies has listed, for the same callers.

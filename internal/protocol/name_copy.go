@@ -13,9 +13,9 @@ const MaxNameFileRead = 1 << 20
 // SetAsideRetention is the least time for which a DataNode keeps a copy that it has set aside.
 const SetAsideRetention = 7 * 24 * time.Hour
 
-// NameCopy describes a NameNode's own namespace, or a DataNode's copy of it: an fsimage, and the
+// NameManifest describes a NameNode's own namespace, or a DataNode's copy of it: an fsimage, and the
 // segments of the edit log that lead from there to TxID.
-type NameCopy struct {
+type NameManifest struct {
 	// ID names the copy in a NameFileRequest. It is "" for a NameNode's own namespace.
 	ID      string
 	Cluster dfs.ClusterInfo
@@ -58,7 +58,7 @@ type LogPosition struct {
 }
 
 // FindEpoch returns the epoch that has logged a transaction, or 0 if it precedes all of c.Epochs.
-func (c *NameCopy) FindEpoch(txid dfs.TxID) uint64 {
+func (c *NameManifest) FindEpoch(txid dfs.TxID) uint64 {
 	for _, start := range slices.Backward(c.Epochs) {
 		if start.First <= txid {
 			return start.Epoch
@@ -68,25 +68,25 @@ func (c *NameCopy) FindEpoch(txid dfs.TxID) uint64 {
 }
 
 // LastEpoch returns the newest of c.Epochs, or 0.
-func (c *NameCopy) LastEpoch() uint64 { return c.FindEpoch(^dfs.TxID(0)) }
+func (c *NameManifest) LastEpoch() uint64 { return c.FindEpoch(^dfs.TxID(0)) }
 
 // Position returns the position of c's last transaction.
-func (c *NameCopy) Position() LogPosition { return LogPosition{c.FindEpoch(c.TxID), c.TxID} }
+func (c *NameManifest) Position() LogPosition { return LogPosition{c.FindEpoch(c.TxID), c.TxID} }
 
 // Includes reports whether c has a position of its cluster's log, and so every edit up to there.
-func (c *NameCopy) Includes(p LogPosition) bool {
+func (c *NameManifest) Includes(p LogPosition) bool {
 	return p.TxID <= c.TxID && c.FindEpoch(p.TxID) == p.Epoch
 }
 
 // Continues reports whether c has every edit that other has.
-func (c *NameCopy) Continues(other *NameCopy) bool {
+func (c *NameManifest) Continues(other *NameManifest) bool {
 	return c.Cluster == other.Cluster && c.Includes(other.Position())
 }
 
-// NameFileRequest asks for a byte range of a file that a NameCopy lists.
+// NameFileRequest asks for a byte range of a file that a NameManifest lists.
 type NameFileRequest struct {
-	Copy string // NameCopy.ID
-	// Epoch is NameCopy.LastEpoch. The request fails if that has changed, because the name may then
+	Copy string // NameManifest.ID
+	// Epoch is NameManifest.LastEpoch. The request fails if that has changed, because the name may then
 	// stand for another file.
 	Epoch  uint64
 	Name   string
@@ -111,7 +111,7 @@ type NameCopyReport struct {
 // SetAsideCopy summarizes a copy of the namespace that a DataNode no longer updates.
 type SetAsideCopy struct {
 	TxID                 dfs.TxID // 0 if the copy is unreadable
-	EditedAt, SetAsideAt int64    // as in NameCopy
+	EditedAt, SetAsideAt int64    // as in NameManifest
 	Bytes                int64
 }
 

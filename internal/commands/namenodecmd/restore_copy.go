@@ -41,7 +41,7 @@ const (
 
 // foundCopy is one copy of the namespace.
 type foundCopy struct {
-	*protocol.NameCopy
+	*protocol.NameManifest
 	place  string // the DataNode's address, or the copy's directory
 	source namecopy.Source
 }
@@ -138,7 +138,7 @@ func (f *copyFinder) listChoices(ctx context.Context, places []string, out io.Wr
 		}
 
 		for _, found := range copies {
-			id := formatCopyID(found.NameCopy)
+			id := formatCopyID(found.NameManifest)
 			k := slices.IndexFunc(choices, func(c copyChoice) bool { return c.id == id })
 			if k < 0 {
 				k, choices = len(choices), append(choices, copyChoice{id: id})
@@ -217,7 +217,7 @@ func awaitListings(
 }
 
 // formatCopyID names a state of a namespace. The hash tells clusters and histories apart.
-func formatCopyID(c *protocol.NameCopy) string {
+func formatCopyID(c *protocol.NameManifest) string {
 	hash := crc32.Checksum(fmt.Append(nil, c.Cluster, c.Position()), protocol.Castagnoli)
 	return fmt.Sprintf("copy-%d-%08x", c.TxID, hash)
 }
@@ -307,9 +307,9 @@ func adviseOnDataNodeError(err error) string {
 
 // sortCopyChoices puts the copies first that have edits which the name directories lack or cannot
 // read. Within both groups, the latest edit comes first.
-func sortCopyChoices(choices []copyChoice, existing *protocol.NameCopy, isIntact bool) {
+func sortCopyChoices(choices []copyChoice, existing *protocol.NameManifest, isIntact bool) {
 	rank := func(c foundCopy) int {
-		if isIntact && existing.Continues(c.NameCopy) {
+		if isIntact && existing.Continues(c.NameManifest) {
 			return 1
 		}
 		return 0
@@ -319,7 +319,7 @@ func sortCopyChoices(choices []copyChoice, existing *protocol.NameCopy, isIntact
 	editedAt := make(map[string]int64)
 	for _, choice := range choices {
 		for _, other := range choices {
-			if choice.copies[0].Continues(other.copies[0].NameCopy) {
+			if choice.copies[0].Continues(other.copies[0].NameManifest) {
 				editedAt[choice.id] = max(editedAt[choice.id], other.copies[0].EditedAt)
 			}
 		}
@@ -336,7 +336,7 @@ func sortCopyChoices(choices []copyChoice, existing *protocol.NameCopy, isIntact
 
 // printCopyChoices describes the name directories, whose history is existing, and the choices.
 func (t offlineTool) printCopyChoices(
-	choices []copyChoice, nameDirs []string, existing *protocol.NameCopy, isIntact bool,
+	choices []copyChoice, nameDirs []string, existing *protocol.NameManifest, isIntact bool,
 ) {
 	state := "no namespace"
 	if existing != nil {
@@ -361,7 +361,7 @@ func (t offlineTool) printCopyChoices(
 		fmt.Fprintf(t.Out, "    restore cluster %s up to transaction %d, logged at %s\n",
 			first.Cluster.ClusterID, first.TxID, formatMillis(first.EditedAt))
 		fmt.Fprintf(t.Out, "    from: %s\n", strings.Join(places, ", "))
-		fmt.Fprintf(t.Out, "    loses: %s\n", describeRestoreLoss(first.NameCopy, existing, isIntact))
+		fmt.Fprintf(t.Out, "    loses: %s\n", describeRestoreLoss(first.NameManifest, existing, isIntact))
 		if first.SetAsideAt != 0 {
 			fmt.Fprintln(t.Out, "    caution: blocks that the cluster has deleted since then stay lost. "+
 				"The rollback of an upgrade deletes all that were written during the upgrade")
@@ -378,7 +378,7 @@ func formatMillis(unixMillis int64) string {
 
 // describeRestoreLoss says what is missing after the restore of a copy over an existing history,
 // which may be nil.
-func describeRestoreLoss(restored, existing *protocol.NameCopy, isIntact bool) string {
+func describeRestoreLoss(restored, existing *protocol.NameManifest, isIntact bool) string {
 	const laterChanges = "any change that the NameNode made after that time"
 	switch {
 	case existing == nil || restored.Continues(existing) && restored.TxID > existing.TxID:
@@ -402,12 +402,12 @@ func (t offlineTool) restoreChoice(
 	fmt.Fprintln(t.Out)
 
 	for _, found := range choice.copies {
-		restored, err := repairer.Restore(ctx, found.source, found.NameCopy)
+		restored, err := repairer.Restore(ctx, found.source, found.NameManifest)
 		reportDiscarded()
 
 		switch {
 		case err == nil:
-			return t.loadRestoredNamespace(ctx, cfg, found.NameCopy, restored)
+			return t.loadRestoredNamespace(ctx, cfg, found.NameManifest, restored)
 		case errors.As(err, new(*journal.DirLockedError)):
 			return fmt.Errorf("%w\nStop that NameNode, and run this command again", err)
 		case !errors.As(err, new(*journal.FetchError)) || ctx.Err() != nil:
@@ -421,7 +421,7 @@ func (t offlineTool) restoreChoice(
 // loadRestoredNamespace proves that the NameNode can start, fills the other name directories, and
 // tells the user what remains to be done.
 func (t offlineTool) loadRestoredNamespace(
-	ctx context.Context, cfg namenode.Config, fetched *protocol.NameCopy, restored journal.Restored,
+	ctx context.Context, cfg namenode.Config, fetched *protocol.NameManifest, restored journal.Restored,
 ) error {
 	cfg.Durable.Offline = true
 	nn, err := namenode.Start(ctx, cfg)

@@ -140,15 +140,15 @@ func TestCopiesWithMissingEditsAreOfferedFirst(t *testing.T) {
 	cluster := dfs.ClusterInfo{ClusterID: "CID-a"}
 	original := []protocol.EpochStart{{Epoch: 1, First: 1}}
 	forked := []protocol.EpochStart{{Epoch: 1, First: 1}, {Epoch: 2, First: 11}}
-	copies := map[string]*protocol.NameCopy{
+	copies := map[string]*protocol.NameManifest{
 		"behind":   {Cluster: cluster, Epochs: original, TxID: 40, EditedAt: 400},
 		"original": {Cluster: cluster, Epochs: original, TxID: 50}, // its time is unknown
 		"forked":   {Cluster: cluster, Epochs: forked, TxID: 15, EditedAt: 900},
 	}
-	sortNames := func(existing *protocol.NameCopy, isIntact bool) string {
+	sortNames := func(existing *protocol.NameManifest, isIntact bool) string {
 		var choices []copyChoice
 		for name, described := range copies {
-			choices = append(choices, copyChoice{name, []foundCopy{{NameCopy: described}}})
+			choices = append(choices, copyChoice{name, []foundCopy{{NameManifest: described}}})
 		}
 		sortCopyChoices(choices, existing, isIntact)
 

@@ -66,7 +66,7 @@ func (t *tour) findCurrentFollowers(ctx context.Context, dataNodes []*process.Se
 	if err != nil {
 		return nil, err
 	}
-	isCurrent := func(c protocol.NameCopy) bool { return c.TxID >= dfs.TxID(metrics["last_txid"]) }
+	isCurrent := func(c protocol.NameManifest) bool { return c.TxID >= dfs.TxID(metrics["last_txid"]) }
 
 	var followers []*process.Server
 	for _, dataNode := range dataNodes {

@@ -55,8 +55,8 @@ func (w *logWriter) publishLogEnd() {
 }
 
 // describe returns the log's position and history, without its files.
-func (e *logEnd) describe(cluster dfs.ClusterInfo) *protocol.NameCopy {
-	described := &protocol.NameCopy{
+func (e *logEnd) describe(cluster dfs.ClusterInfo) *protocol.NameManifest {
+	described := &protocol.NameManifest{
 		Cluster:       cluster,
 		Epochs:        describeEpochStarts(e.mark.starts),
 		TxID:          e.mark.durable,
@@ -77,13 +77,13 @@ func describeEpochStarts(starts []epochStart) (described []protocol.EpochStart) 
 }
 
 // DescribeHistory is like DescribeFiles, but lists no files, and so does no I/O.
-func (j *Journal) DescribeHistory() *protocol.NameCopy {
+func (j *Journal) DescribeHistory() *protocol.NameManifest {
 	end := j.logEnd.load()
 	return end.describe(j.cluster)
 }
 
 // DescribeFiles lists the newest image and all segments, up to the last durable transaction.
-func (j *Journal) DescribeFiles() (*protocol.NameCopy, error) {
+func (j *Journal) DescribeFiles() (*protocol.NameManifest, error) {
 	for {
 		end := j.logEnd.load()
 		described, err := j.listFilesUpTo(&end)
@@ -95,7 +95,7 @@ func (j *Journal) DescribeFiles() (*protocol.NameCopy, error) {
 	}
 }
 
-func (j *Journal) listFilesUpTo(end *logEnd) (*protocol.NameCopy, error) {
+func (j *Journal) listFilesUpTo(end *logEnd) (*protocol.NameManifest, error) {
 	described := end.describe(j.cluster)
 	images, err := fsimage.ListImages(j.opt.FS, end.imageDir)
 	if err != nil {

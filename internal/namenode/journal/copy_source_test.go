@@ -27,7 +27,7 @@ const copyPath = "/copy"
 type sourceState struct {
 	name    string
 	disk    *vfs.Mem
-	listing *protocol.NameCopy
+	listing *protocol.NameManifest
 	edits   []uint64
 }
 
@@ -276,7 +276,7 @@ func TestCopySurvivesPowerFailureAtAnyStep(t *testing.T) {
 // forEachCorruption calls visit with copies of a disk, in each of which one byte of a listed file
 // in dir is changed.
 func forEachCorruption(
-	t *testing.T, disk *vfs.Mem, dir string, listing *protocol.NameCopy, visit func(corrupt *vfs.Mem, where string),
+	t *testing.T, disk *vfs.Mem, dir string, listing *protocol.NameManifest, visit func(corrupt *vfs.Mem, where string),
 ) {
 	for _, file := range append([]protocol.NameFile{listing.Image}, listing.Segments...) {
 		// These offsets are in the header, in the first batch and in the last one.

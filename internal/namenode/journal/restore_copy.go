@@ -40,7 +40,7 @@ type Restored struct {
 
 // DescribeHistory returns the cluster and the history of the name directories, without a list of
 // files, or nil if they hold no namespace. Some of the transactions may be unreadable.
-func (r Repairer) DescribeHistory() *protocol.NameCopy {
+func (r Repairer) DescribeHistory() *protocol.NameManifest {
 	scans := scanReadableDirs(r.FS, newNameDirs(r.Names, r.Edits))
 	if len(scans) == 0 {
 		return nil
@@ -48,7 +48,7 @@ func (r Repairer) DescribeHistory() *protocol.NameCopy {
 
 	cluster := scans[0].cluster
 	hist := newLogHistory(slices.DeleteFunc(scans, func(s *dirScan) bool { return s.cluster != cluster }), 0)
-	return &protocol.NameCopy{Cluster: cluster, Epochs: describeEpochStarts(hist.starts), TxID: hist.lastDurable}
+	return &protocol.NameManifest{Cluster: cluster, Epochs: describeEpochStarts(hist.starts), TxID: hist.lastDurable}
 }
 
 // scanReadableDirs scans the directories that hold a namespace, and skips all others.
@@ -69,7 +69,7 @@ func scanReadableDirs(fs vfs.FS, dirs []*nameDir) (scans []*dirScan) {
 // The directories must not be in use. An interrupted Restore can be run again. A *FetchError means
 // that nothing was changed, and that another copy may succeed.
 func (r Repairer) Restore(
-	ctx context.Context, src namecopy.Source, from *protocol.NameCopy,
+	ctx context.Context, src namecopy.Source, from *protocol.NameManifest,
 ) (restored Restored, err error) {
 	if err := errors.Join(validateDirs(r.Names), validateDirList(r.Edits)); err != nil {
 		return restored, err
@@ -136,7 +136,7 @@ type fetchedNamespace struct {
 }
 
 // pull fetches a copy, and turns it into a name directory that lacks only its watermark and VERSION.
-func (f *fetchedNamespace) pull(ctx context.Context, src namecopy.Source, from *protocol.NameCopy) error {
+func (f *fetchedNamespace) pull(ctx context.Context, src namecopy.Source, from *protocol.NameManifest) error {
 	dir := namecopy.Dir{FS: f.fs, Path: f.dir.cur}
 	if err := dir.Remove(); err != nil { // the remains of an interrupted restore
 		return err
@@ -220,7 +220,7 @@ func (f *fetchedNamespace) addLaterEdits(old []*dirScan) (lastDurable dfs.TxID, 
 
 // findEpochOfTxID returns the epoch that has logged a transaction, or 0 if it precedes all starts.
 func findEpochOfTxID(starts []epochStart, txid dfs.TxID) uint64 {
-	history := protocol.NameCopy{Epochs: describeEpochStarts(starts)}
+	history := protocol.NameManifest{Epochs: describeEpochStarts(starts)}
 	return history.FindEpoch(txid)
 }
 

@@ -247,7 +247,7 @@ func (l *nameDirLoss) leaveDataNodesAlone(ctx context.Context) error {
 
 // offeredCopy is a copy of the namespace that a DataNode has listed.
 type offeredCopy struct {
-	protocol.NameCopy
+	protocol.NameManifest
 	holder *Node
 	source namecopy.Source
 }

@@ -335,7 +335,7 @@ func (c *cluster) waitForCopies() {
 	}
 
 	now := time.Now().UnixMilli()
-	isCurrent := func(found protocol.NameCopy) bool { return found.SetAsideAt == 0 && found.EditedAt > now }
+	isCurrent := func(found protocol.NameManifest) bool { return found.SetAsideAt == 0 && found.EditedAt > now }
 	for _, dn := range c.DataNodes {
 		holder := control.NewNameCopyClient(control.ClientConfig{Addr: dn.RPCAddr, User: site.CurrentUser()})
 		c.waitUntil(dn.Name+" has a current copy of the namespace", func() bool {

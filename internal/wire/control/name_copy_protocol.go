@@ -21,7 +21,7 @@ type ListNameCopiesRequest struct {
 
 // ListNameCopiesReply holds a NameNode's namespace as its only element, or a DataNode's copies.
 type ListNameCopiesReply struct {
-	Copies []protocol.NameCopy
+	Copies []protocol.NameManifest
 	// Problems describes the volumes and copies that a DataNode could not read.
 	Problems []string
 }
