@@ -104,7 +104,7 @@ type fakeNameNode struct {
 	doubted, peersToProbe []string
 	isolated              bool
 	names                 *fakeNameDir // nil unless the test is about copies of the namespace
-	copyOrder             protocol.NameCopyOrder
+	nameCopyCommand       protocol.NameCopyCommand
 	quarantineNeed        dfs.ReplicaNeed
 
 	epoch      uint64
@@ -217,7 +217,7 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 	reply := new(control.HeartbeatReply)
 	nn.updateStateAndWakeWaiters(func() {
 		reply.Active, reply.Epoch = !nn.standby, nn.epoch
-		reply.TxID, reply.NameCopy = nn.txID, nn.copyOrder
+		reply.TxID, reply.NameCopy = nn.txID, nn.nameCopyCommand
 		reply.Upgrade = cmp.Or(nn.upgrade, &control.UpgradeStatus{})
 		reply.Level = cmp.Or(nn.level, feature.Latest)
 		nn.heartbeats++

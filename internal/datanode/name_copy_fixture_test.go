@@ -164,17 +164,17 @@ func (c *copyTest) advance(d time.Duration) {
 	synctest.Wait()
 }
 
-// settle lets an order take effect and be reported.
+// settle lets a command take effect and be reported.
 func (c *copyTest) settle() { c.advance(3 * time.Second) }
 
 func (c *copyTest) start(action protocol.NameCopyAction) {
-	c.nn.updateStateAndWakeWaiters(func() { c.nn.copyOrder = protocol.NameCopyOrder{Action: action} })
+	c.nn.updateStateAndWakeWaiters(func() { c.nn.nameCopyCommand = protocol.NameCopyCommand{Action: action} })
 	c.n = startTestDataNode(c.T, c.cfg)
 	c.settle()
 }
 
-func (c *copyTest) order(order protocol.NameCopyOrder) {
-	c.nn.updateStateAndWakeWaiters(func() { c.nn.copyOrder = order })
+func (c *copyTest) sendCommand(command protocol.NameCopyCommand) {
+	c.nn.updateStateAndWakeWaiters(func() { c.nn.nameCopyCommand = command })
 	c.settle()
 }
 

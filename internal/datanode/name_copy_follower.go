@@ -44,12 +44,12 @@ const (
 	followerStopTimeout = 2 * time.Second
 )
 
-// follower keeps the DataNode's copy of the namespace, as the NameNode orders; see package
+// follower keeps the DataNode's copy of the namespace, on the NameNode's commands; see package
 // namecopy. One goroutine, run, does the I/O. Heartbeats and deletions only exchange values with it.
 //
-//	heartbeat   takeReport, acceptOrder
+//	heartbeat   takeReport, acceptCommand
 //	deletion    awaitPass
-//	run         scan the volumes -- obey the order -- pass -- start a job -- publish the report
+//	run         scan the volumes -- execute the command -- pass -- start a job -- publish the report
 //	job         verify the copy, or fetch a newer image; at most one at a time, beside the passes
 type follower struct {
 	dn      *DataNode
@@ -72,14 +72,14 @@ type follower struct {
 	open          *openCopy // nil if no copy is open; only run changes it
 	report        protocol.NameCopyReport
 	wasAskedEarly bool // a heartbeat has gone out before the first report was ready
-	order         receivedOrder
-	isOrderNew    bool         // run has not seen the order yet
+	command       receivedCommand
+	isCommandNew  bool         // run has not seen the command yet
 	awaitedPass   *awaitedPass // nil unless a deletion waits for the next pass
 }
 
-// receivedOrder is a NameNode's order, with the report to which it responds.
-type receivedOrder struct {
-	protocol.NameCopyOrder
+// receivedCommand is a NameNode's command, with the report to which it responds.
+type receivedCommand struct {
+	protocol.NameCopyCommand
 	from     *session
 	reported protocol.NameCopyReport
 }
@@ -132,16 +132,16 @@ func (f *follower) takeReport() protocol.NameCopyReport {
 	return f.report
 }
 
-// acceptOrder records the response to a heartbeat. A NameNode that is not active can only withdraw
-// its own order.
-func (f *follower) acceptOrder(order receivedOrder, fromActive bool) {
+// acceptCommand records the response to a heartbeat. A NameNode that is not active can only withdraw
+// its own command.
+func (f *follower) acceptCommand(command receivedCommand, fromActive bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
 	case fromActive:
-		f.order, f.isOrderNew = order, true
-	case f.order.from == order.from:
-		f.order = receivedOrder{}
+		f.command, f.isCommandNew = command, true
+	case f.command.from == command.from:
+		f.command = receivedCommand{}
 	}
 	signalWithoutBlocking(f.wake)
 }
@@ -168,7 +168,7 @@ var errNameNodeVanished = errors.New("the NameNode has vanished before its edits
 // keep all others from being freed.
 func (f *follower) awaitPass(ctx context.Context, s *session, epoch uint64) error {
 	f.mu.Lock()
-	if f.order.Action != protocol.NameCopyFollow || f.report.Err != "" {
+	if f.command.Action != protocol.NameCopyFollow || f.report.Err != "" {
 		f.mu.Unlock()
 		return nil
 	}
@@ -229,20 +229,20 @@ func (f *follower) run() {
 // step does what is due, and returns the time until the next step.
 func (f *follower) step() time.Duration {
 	f.mu.Lock()
-	order, isOrderNew, awaited := f.order, f.isOrderNew, f.awaitedPass
-	f.isOrderNew, f.awaitedPass = false, nil
+	command, isCommandNew, awaited := f.command, f.isCommandNew, f.awaitedPass
+	f.isCommandNew, f.awaitedPass = false, nil
 	f.mu.Unlock()
 
 	if f.open != nil && f.open.volume.Err() != nil {
 		f.fail(&f.open.localCopy, f.open.volume.Err())
 	}
 	f.scanVolumesIfDue()
-	if isOrderNew { // these orders are not kept, because they hold only for the moment
-		f.retireCopyIfOrdered(order)
-		f.expireCopiesIfAllowed(order)
+	if isCommandNew { // these commands are not kept, because they hold only for the moment
+		f.retireCopyOnCommand(command)
+		f.expireCopiesIfAllowed(command)
 	}
 
-	follows := order.Action == protocol.NameCopyFollow
+	follows := command.Action == protocol.NameCopyFollow
 	if f.open == nil && !f.isPaused() && (follows || f.findNewestCopy() != nil) {
 		f.openCopy(follows)
 	}
@@ -250,7 +250,7 @@ func (f *follower) step() time.Duration {
 	isCurrent := false
 	if follows && f.open != nil && (awaited != nil || !time.Now().Before(f.nextPassAt)) {
 		f.nextPassAt = time.Now().Add(passInterval)
-		isCurrent = f.runPass(order.from.nameCopies)
+		isCurrent = f.runPass(command.from.nameCopies)
 	}
 	if awaited != nil {
 		awaited.isCurrent = isCurrent
@@ -437,7 +437,7 @@ func (f *follower) listNameNodeFiles(ctx context.Context, source *control.NameCo
 		return nil, &namecopy.SourceError{Err: err}
 	}
 
-	// Another NameNode may have taken the address since the order was given.
+	// Another NameNode may have taken the address since the command was given.
 	from, mine := &reply.Copies[0], f.dn.state.cluster
 	if from.Cluster.ClusterID != mine.ClusterID || from.Cluster.PoolID != mine.PoolID {
 		return nil, namecopy.ErrOtherHistory
@@ -445,7 +445,7 @@ func (f *follower) listNameNodeFiles(ctx context.Context, source *control.NameCo
 	return from, nil
 }
 
-// handlePassError fails the copy, unless the next pass or the next order may settle the matter.
+// handlePassError fails the copy, unless the next pass or the next command may settle the matter.
 func (f *follower) handlePassError(err error) {
 	failed, isSourceError := errors.AsType[*namecopy.SourceError](err)
 	isUnreachable := isSourceError && (dfs.Is(failed.Err, dfs.Unavailable) || dfs.Is(failed.Err, dfs.Canceled))

@@ -18,7 +18,7 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-var followOrder = protocol.NameCopyOrder{Action: protocol.NameCopyFollow}
+var followCommand = protocol.NameCopyCommand{Action: protocol.NameCopyFollow}
 
 func TestFollowerObeysTheNameNode(t *testing.T) {
 	runCopyTest(t, func(c *copyTest) {
@@ -26,7 +26,7 @@ func TestFollowerObeysTheNameNode(t *testing.T) {
 		require.Equal(c, protocol.NameCopyReport{CanFollow: true}, c.report())
 		c.requireCopies()
 
-		c.order(followOrder)
+		c.sendCommand(followCommand)
 		c.names.logEdit(10)
 		c.settle()
 		c.requireCopies("/d1 4")
@@ -36,32 +36,32 @@ func TestFollowerObeysTheNameNode(t *testing.T) {
 		c.settle()
 		require.Empty(c, c.disks.TraceText(), "an idle follower writes nothing")
 
-		c.order(protocol.NameCopyOrder{})
+		c.sendCommand(protocol.NameCopyCommand{})
 		c.names.logEdit(10)
 		c.settle()
 		c.requireCopies("/d1 4")
 
-		c.order(protocol.NameCopyOrder{Action: protocol.NameCopySetAside})
+		c.sendCommand(protocol.NameCopyCommand{Action: protocol.NameCopySetAside})
 		c.requireCopies("/d1 4 aside")
 		require.False(c, c.report().HasCopy)
 		require.Equal(c, dfs.TxID(4), c.report().SetAside[0].TxID)
 
-		c.order(followOrder)
+		c.sendCommand(followCommand)
 		c.requireCopies("/d1 4 aside", "/d1 5")
-		c.order(protocol.NameCopyOrder{Action: protocol.NameCopyDelete})
+		c.sendCommand(protocol.NameCopyCommand{Action: protocol.NameCopyDelete})
 		c.requireCopies("/d1 4 aside")
 	})
 }
 
-func TestOrderAboutAnEarlierStateOfTheCopyIsIgnored(t *testing.T) {
+func TestCommandAboutAnEarlierStateOfTheCopyIsIgnored(t *testing.T) {
 	runCopyTest(t, func(c *copyTest) {
 		c.start(protocol.NameCopyFollow)
 		earlier := c.report()
 		c.names.logEdit(10)
 		c.settle()
 
-		c.n.follower.acceptOrder(receivedOrder{
-			protocol.NameCopyOrder{Action: protocol.NameCopyDelete}, c.n.sessions[0], earlier,
+		c.n.follower.acceptCommand(receivedCommand{
+			protocol.NameCopyCommand{Action: protocol.NameCopyDelete}, c.n.sessions[0], earlier,
 		}, true)
 		c.advance(0)
 		c.requireCopies("/d1 4")
@@ -85,7 +85,7 @@ func TestFollowerCopiesNoOtherCluster(t *testing.T) {
 		c.requireCopies("/d1 unreadable")
 		require.Empty(c, c.report().Err)
 
-		c.order(protocol.NameCopyOrder{MayExpire: true})
+		c.sendCommand(protocol.NameCopyCommand{MayExpire: true})
 		c.requireCopies()
 	})
 }
@@ -99,7 +99,7 @@ func TestSetAsideCopiesExpireOnlyWithPermission(t *testing.T) {
 		c.start(protocol.NameCopyKeep)
 		c.requireCopies("/d2 4 aside", "/d2 5 aside")
 
-		c.order(protocol.NameCopyOrder{MayExpire: true})
+		c.sendCommand(protocol.NameCopyCommand{MayExpire: true})
 		c.requireCopies("/d2 4 aside")
 
 		// The permission of a NameNode that has since vanished no longer holds.
@@ -175,7 +175,7 @@ func TestReplacedFollowerDeletesItsCopyAfterAStall(t *testing.T) {
 		resume := c.stallCopy()
 		c.names.logEdit(10)
 		c.advance(nameCopyStallTimeout + 10*time.Second)
-		c.order(protocol.NameCopyOrder{Action: protocol.NameCopyDelete})
+		c.sendCommand(protocol.NameCopyCommand{Action: protocol.NameCopyDelete})
 
 		resume()
 		c.advance(2 * copyFailurePause)
@@ -274,7 +274,7 @@ func TestCorruptCopyIsFoundWithinADay(t *testing.T) {
 		c.flipByte(copyPath("/d1")+"/"+fsimage.ImageFileName(0), 20)
 		c.advance(copyVerifyInterval + 2*time.Minute)
 
-		c.order(followOrder)
+		c.sendCommand(followCommand)
 		c.n.TriggerHeartbeat()
 		c.settle()
 		require.NoError(c, c.n.follower.open.copy.Verify(c.Context()))

@@ -122,23 +122,23 @@ func (f *follower) scanVolume(volume blockstore.GuestVolume) error {
 	return errors.Join(errs...)
 }
 
-// retireCopyIfOrdered sets the newest copy aside or deletes it, unless it has changed since the
-// report to which the order responds.
-func (f *follower) retireCopyIfOrdered(order receivedOrder) {
+// retireCopyOnCommand sets the newest copy aside or deletes it, unless it has changed since the
+// report to which the command responds.
+func (f *follower) retireCopyOnCommand(command receivedCommand) {
 	newest := f.findNewestCopy()
-	if newest == nil || !order.reported.HasCopy || newest.described.Position() != order.reported.Position {
+	if newest == nil || !command.reported.HasCopy || newest.described.Position() != command.reported.Position {
 		return
 	}
 
 	var err error
-	switch order.Action {
+	switch command.Action {
 	case protocol.NameCopySetAside:
 		err = f.setAside(newest, "it has edits that the NameNode lacks")
 	case protocol.NameCopyDelete:
 		err = f.remove(newest, "other DataNodes keep the copies")
 	}
 
-	// The order recurs with every heartbeat. If it prolonged the pause, the scan that ends a stall
+	// The command recurs with every heartbeat. If it prolonged the pause, the scan that ends a stall
 	// would never be due.
 	if err != nil && !f.isPaused() {
 		f.fail(newest, err)
@@ -147,8 +147,8 @@ func (f *follower) retireCopyIfOrdered(order receivedOrder) {
 
 // expireCopiesIfAllowed deletes the copies that were set aside long ago, and unfinished ones that no
 // pass will continue.
-func (f *follower) expireCopiesIfAllowed(order receivedOrder) {
-	if !order.MayExpire || f.nextScanAt.After(time.Now()) { // an error is not retried at every heartbeat
+func (f *follower) expireCopiesIfAllowed(command receivedCommand) {
+	if !command.MayExpire || f.nextScanAt.After(time.Now()) { // an error is not retried at every heartbeat
 		return
 	}
 
@@ -157,7 +157,7 @@ func (f *follower) expireCopiesIfAllowed(order receivedOrder) {
 		switch {
 		case c.hasExpired():
 			err = f.remove(c, "it was set aside more than seven days ago")
-		case !c.isSetAside() && c.described == nil && order.Action != protocol.NameCopyFollow:
+		case !c.isSetAside() && c.described == nil && command.Action != protocol.NameCopyFollow:
 			err = f.remove(c, "it is unfinished")
 		}
 		f.handleCleanupError(c, err)

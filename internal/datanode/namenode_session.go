@@ -391,13 +391,13 @@ func (s *session) handleHeartbeatReply(
 	dn.updateUpgradeTrash(reply.Upgrade)
 	dn.portSecurity.updateBlockKeys(s.addr, dn.state.cluster.PoolID, reply.Keys, reply.Active)
 	s.startProbes(reply.PeersToProbe)
-	dn.follower.acceptOrder(receivedOrder{reply.NameCopy, s, req.NameCopy}, reply.Active)
+	dn.follower.acceptCommand(receivedCommand{reply.NameCopy, s, req.NameCopy}, reply.Active)
 	if reply.Active {
 		dn.isIsolated.Store(reply.IsIsolated)
 		dn.state.store.ReserveSpaceForParity(reply.LongestParity)
 	}
 
-	// The commands come last: a deletion needs the upgrade trash and the follower's order, and a
+	// The commands come last: a deletion needs the upgrade trash and the follower's command, and a
 	// transfer the block keys.
 	s.processCommands(reply.Commands, reply.Active)
 	return interval

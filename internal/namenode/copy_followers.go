@@ -102,16 +102,16 @@ func chooseFollowers(candidates []*copyHolder, wanted int) []*copyHolder {
 	return candidates[:min(wanted, len(candidates))]
 }
 
-// decideCopyOrder returns the order for a DataNode. A follower is current if its copy was complete
+// decideNameCopyCommand returns the command for a DataNode. A follower is current if its copy was complete
 // at currentSince or later.
-func decideCopyOrder(
+func decideNameCopyCommand(
 	h *copyHolder, followers []*copyHolder, wanted int, phase copyPhase, currentSince time.Time,
-) (order protocol.NameCopyOrder) {
+) (command protocol.NameCopyCommand) {
 	if h.isFollower {
-		order.Action = protocol.NameCopyFollow
+		command.Action = protocol.NameCopyFollow
 	}
 	if phase != copiesSettled {
-		return order
+		return command
 	}
 
 	areCurrent, haveItsEdits, hasRemote := true, true, false
@@ -121,17 +121,17 @@ func decideCopyOrder(
 		hasRemote = hasRemote || follower.isRemote
 	}
 	// A small cluster has fewer followers than wanted, and its old copies must end too.
-	order.MayExpire = wanted == 0 || len(followers) > 0 && areCurrent
+	command.MayExpire = wanted == 0 || len(followers) > 0 && areCurrent
 
 	isReplaced := len(followers) == wanted && areCurrent && haveItsEdits && (hasRemote || !h.isRemote)
 	switch {
 	case h.isFollower || !h.report.HasCopy:
 	case !h.isContinued:
-		order.Action = protocol.NameCopySetAside
+		command.Action = protocol.NameCopySetAside
 	case wanted == 0 || isReplaced:
-		order.Action = protocol.NameCopyDelete
+		command.Action = protocol.NameCopyDelete
 	}
-	return order
+	return command
 }
 
 // copyTracker remembers the followers, and the other DataNodes that report a copy or an error. It
@@ -147,7 +147,7 @@ type copyTracker struct {
 	holders   map[string]*copyHolder // by UUID
 	followers []*copyHolder
 	// protectedAt is the last time at which a copy was complete. It is reset when the NameNode
-	// becomes able to order copies.
+	// becomes able to schedule copies.
 	protectedAt time.Time
 }
 
@@ -173,12 +173,12 @@ type copyHeartbeat struct {
 	report   protocol.NameCopyReport
 }
 
-// recordHeartbeat updates the choice of followers, and returns the order for the heartbeat's
+// recordHeartbeat updates the choice of followers, and returns the command for the heartbeat's
 // DataNode. history is the NameNode's, taken after the heartbeat arrived. It is nil if the DataNode
 // has no copy, or if the NameNode cannot compare a copy with its log.
 func (t *copyTracker) recordHeartbeat(
 	beat *copyHeartbeat, history *protocol.NameManifest, phase copyPhase, now time.Time,
-) protocol.NameCopyOrder {
+) protocol.NameCopyCommand {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -210,7 +210,7 @@ func (t *copyTracker) recordHeartbeat(
 	} else if holder.completeAt.After(t.protectedAt) {
 		t.protectedAt = holder.completeAt
 	}
-	return decideCopyOrder(holder, t.followers, t.wanted, phase, now.Add(-t.maxLag))
+	return decideNameCopyCommand(holder, t.followers, t.wanted, phase, now.Add(-t.maxLag))
 }
 
 // isFollowerAt reports whether a DataNode is a follower, and sends its heartbeats from addr.

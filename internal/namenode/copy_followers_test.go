@@ -67,7 +67,7 @@ func TestChooseFollowers(t *testing.T) {
 	}
 }
 
-func TestDecideCopyOrder(t *testing.T) {
+func TestDecideNameCopyCommand(t *testing.T) {
 	const (
 		keep, follow     = protocol.NameCopyKeep, protocol.NameCopyFollow
 		setAside, remove = protocol.NameCopySetAside, protocol.NameCopyDelete
@@ -100,8 +100,8 @@ func TestDecideCopyOrder(t *testing.T) {
 		{"off, with another history", "x:diverged", "", 0, copiesSettled, setAside, true},
 		{"off, on a standby", "x:diverged", "", 0, copiesFrozen, keep, false},
 	} {
-		got := decideCopyOrder(parseHolders(tt.holder)[0], parseHolders(tt.followers), tt.wanted, tt.phase, holderTime)
-		require.Equal(t, protocol.NameCopyOrder{Action: tt.action, MayExpire: tt.mayExpire}, got, tt.name)
+		got := decideNameCopyCommand(parseHolders(tt.holder)[0], parseHolders(tt.followers), tt.wanted, tt.phase, holderTime)
+		require.Equal(t, protocol.NameCopyCommand{Action: tt.action, MayExpire: tt.mayExpire}, got, tt.name)
 	}
 }
 
@@ -137,8 +137,8 @@ func TestCopyTrackerDoesNotGrowWithCluster(t *testing.T) {
 
 	for i := range dataNodes {
 		beat := &copyHeartbeat{uuid: fmt.Sprint(dataNodes - i), report: protocol.NameCopyReport{CanFollow: true}}
-		order := tracker.recordHeartbeat(beat, nil, copiesSettled, holderTime)
-		require.Equal(t, i < wanted, order.Action == protocol.NameCopyFollow)
+		command := tracker.recordHeartbeat(beat, nil, copiesSettled, holderTime)
+		require.Equal(t, i < wanted, command.Action == protocol.NameCopyFollow)
 	}
 	require.Len(t, tracker.holders, wanted)
 	require.LessOrEqual(t, lookups, dataNodes*(wanted+1))

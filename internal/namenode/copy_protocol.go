@@ -13,13 +13,13 @@ import (
 
 var _ control.NameCopies = (*NameNode)(nil)
 
-// orderNameCopy returns what a DataNode is to do with its copy of the namespace. isActive is false
+// chooseNameCopyCommand returns what a DataNode is to do with its copy of the namespace. isActive is false
 // if the DataNode must treat this NameNode as a standby.
-func (n *NameNode) orderNameCopy(
+func (n *NameNode) chooseNameCopyCommand(
 	ctx context.Context, req *control.HeartbeatRequest, isActive bool, now time.Time,
-) protocol.NameCopyOrder {
+) protocol.NameCopyCommand {
 	if req.Lifeline && !req.NameCopy.CanFollow {
-		return protocol.NameCopyOrder{} // it says nothing about the copy
+		return protocol.NameCopyCommand{} // it says nothing about the copy
 	}
 
 	phase := copiesSettled

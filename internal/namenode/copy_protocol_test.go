@@ -22,7 +22,7 @@ func withCopies(wanted int) func(*Config) {
 
 var withoutCopy = protocol.NameCopyReport{CanFollow: true}
 
-// reportCopy sends a heartbeat, and returns what the NameNode orders.
+// reportCopy sends a heartbeat, and returns the NameNode's command.
 func (d *fakeDataNode) reportCopy(report protocol.NameCopyReport) protocol.NameCopyAction {
 	reply, err := d.cluster.Heartbeat(ctx, &control.HeartbeatRequest{
 		UUID: d.id.UUID, Storages: []dfs.StorageReport{d.disk}, SettledEpoch: alwaysSettled, NameCopy: report,

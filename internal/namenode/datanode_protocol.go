@@ -249,7 +249,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		commands, unacked = nil, nil
 	}
 
-	reply.NameCopy = n.orderNameCopy(ctx, req, reply.Active, now)
+	reply.NameCopy = n.chooseNameCopyCommand(ctx, req, reply.Active, now)
 	reply.PeersToProbe, reply.IsIsolated = n.blocks.ListPeersToProbe(req.UUID)
 	if keys := n.blockTokens.Keys(time.Now()); keys != nil && keys.Current.ID != req.BlockKey {
 		reply.Keys = keys

@@ -119,7 +119,7 @@ type SetAsideCopy struct {
 // values.
 type NameCopyAction uint8
 
-// The actions of a NameCopyOrder. A NameNode of release 0.7.0 always sends NameCopyKeep.
+// The actions of a NameCopyCommand. A NameNode of release 0.7.0 always sends NameCopyKeep.
 const (
 	// NameCopyKeep leaves the copy, if there is one, as it is.
 	NameCopyKeep NameCopyAction = 0
@@ -131,8 +131,8 @@ const (
 	NameCopyDelete NameCopyAction = 3
 )
 
-// NameCopyOrder is the NameNode's response to a NameCopyReport.
-type NameCopyOrder struct {
+// NameCopyCommand is the NameNode's response to a NameCopyReport.
+type NameCopyCommand struct {
 	Action NameCopyAction
 	// MayExpire permits the deletion of copies that were set aside long enough ago. It is set while
 	// the namespace has the copies that it should have, and they are current.

@@ -189,7 +189,7 @@ type HeartbeatReply struct {
 	// LongestParity is the length in bytes of the parity block for which each volume must keep
 	// space free. It is 0 if there are no parity groups, or the NameNode is not active.
 	LongestParity int64
-	NameCopy      protocol.NameCopyOrder
+	NameCopy      protocol.NameCopyCommand
 }
 
 // UpgradeStatus reports to a DataNode whether a rolling upgrade is in progress.
