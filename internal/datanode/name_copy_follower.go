@@ -132,8 +132,8 @@ func (f *follower) takeReport() protocol.NameCopyReport {
 	return f.report
 }
 
-// acceptCommand records the response to a heartbeat. A NameNode that is not active can only withdraw
-// its own command.
+// acceptCommand records the response to a heartbeat. A NameNode that is not active can only
+// withdraw its own command.
 func (f *follower) acceptCommand(command receivedCommand, fromActive bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -428,7 +428,9 @@ func (f *follower) runPass(source *control.NameCopyClient) bool {
 }
 
 // listNameNodeFiles returns the NameNode's listing. Its errors are like those of Copy.Pull.
-func (f *follower) listNameNodeFiles(ctx context.Context, source *control.NameCopyClient) (*protocol.NameManifest, error) {
+func (f *follower) listNameNodeFiles(
+	ctx context.Context, source *control.NameCopyClient,
+) (*protocol.NameManifest, error) {
 	reply, err := source.ListNameCopies(ctx)
 	if err == nil && len(reply.Copies) != 1 {
 		err = fmt.Errorf("the NameNode lists %d namespaces", len(reply.Copies))

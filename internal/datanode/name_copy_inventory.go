@@ -39,13 +39,13 @@ func (inv *inventory) forgetCopy(gone *localCopy) {
 	inv.copies = slices.DeleteFunc(inv.copies, func(c *localCopy) bool { return c.id() == gone.id() })
 }
 
-func (inv *inventory) summarizeSetAsideCopies() (summaries []protocol.SetAsideCopy) {
+func (inv *inventory) summarizeSetAsideCopies() (summaries []protocol.SetAsideNameCopy) {
 	for _, c := range inv.copies {
 		if !c.isSetAside() {
 			continue
 		}
 
-		summary := protocol.SetAsideCopy{SetAsideAt: c.dir.SetAsideAt()}
+		summary := protocol.SetAsideNameCopy{SetAsideAt: c.dir.SetAsideAt()}
 		if c.described != nil {
 			summary.TxID, summary.EditedAt = c.described.TxID, c.described.EditedAt
 			summary.Bytes = namecopy.CountBytes(c.described)
@@ -138,8 +138,8 @@ func (f *follower) retireCopyOnCommand(command receivedCommand) {
 		err = f.remove(newest, "other DataNodes keep the copies")
 	}
 
-	// The command recurs with every heartbeat. If it prolonged the pause, the scan that ends a stall
-	// would never be due.
+	// The command recurs with every heartbeat. If it prolonged the pause, the scan that ends a
+	// stall would never be due.
 	if err != nil && !f.isPaused() {
 		f.fail(newest, err)
 	}

@@ -251,7 +251,7 @@ func TestConsoleAndMetricsShowCopyOfNamespace(t *testing.T) {
 	follower := c.DataNode(0).RPCAddr().String()
 
 	require.Eventually(t, func() bool {
-		held := c.NameNode().NamespaceCopies().Held
+		held := c.NameNode().DescribeNameCopies().Held
 		return len(held) == 1 && held[0].AgeSeconds == 0
 	}, time.Minute, 10*time.Millisecond)
 

@@ -15,12 +15,12 @@ import (
 
 func TestLostNameDirIsNotFormattedOverCopy(t *testing.T) {
 	t.Parallel()
-	cfg := Config{Dir: t.TempDir(), Datanodes: 1, HTTPPort: -1, CopyNamespace: true}
+	cfg := Config{Dir: t.TempDir(), Datanodes: 1, HTTPPort: -1, KeepNameCopies: true}
 	c, err := New(t.Context(), cfg)
 	require.NoError(t, err)
-	wanted, pool := c.NameNode().NamespaceCopies().Wanted, c.NameNode().ClusterInfo().PoolID
+	wanted, pool := c.NameNode().DescribeNameCopies().Wanted, c.NameNode().ClusterInfo().PoolID
 	require.NoError(t, c.Close())
-	require.Equal(t, namenode.DefaultCopies, wanted)
+	require.Equal(t, namenode.DefaultNameCopies, wanted)
 
 	// The DataNode may have stopped before its first pass.
 	volume := filepath.Join(cfg.Dir, "data1")
@@ -42,9 +42,9 @@ func TestSuperuserReadsNamespaceOnlyIfCopiesAreOn(t *testing.T) {
 	}
 
 	off := Start(t, Config{Datanodes: -1})
-	require.ErrorContains(t, list(off.RPCAddr(), off.User()), namenode.CopiesKey+" is 0")
+	require.ErrorContains(t, list(off.RPCAddr(), off.User()), namenode.NameCopiesKey+" is 0")
 
-	on := Start(t, Config{Datanodes: -1, External: true, Settings: []string{namenode.CopiesKey + "=1"}})
+	on := Start(t, Config{Datanodes: -1, External: true, Settings: []string{namenode.NameCopiesKey + "=1"}})
 	require.NoError(t, list(on.RPCAddr(), on.User()))
 	require.True(t, dfs.Is(list(on.RPCAddr(), "mallory"), dfs.Permission))
 	require.ErrorContains(t, list(on.ExternalAddrs()[0], on.User()), control.NameNodeProtocol)

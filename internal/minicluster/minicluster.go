@@ -47,9 +47,9 @@ type Config struct {
 	// InMemory keeps the nodes' disks in memory, which CutPower requires. Dir must be empty. Each
 	// disk holds 1 GiB, unless Capacity sets another size for those of the DataNodes.
 	InMemory bool
-	// CopyNamespace makes namenode.CopiesKey default as it does for "namenode run". Otherwise,
+	// KeepNameCopies makes namenode.NameCopiesKey default as it does for "namenode run". Otherwise,
 	// its default is 0, because most clusters do not outlive a test.
-	CopyNamespace bool
+	KeepNameCopies bool
 	// Bind is the host that the nodes listen on, by default 127.0.0.1. Advertise is the host that
 	// clients connect to. It defaults to Bind, or to this machine's address if Bind is 0.0.0.0.
 	Bind, Advertise string

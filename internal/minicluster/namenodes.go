@@ -288,8 +288,8 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 		cfg.NameNode.Durable.FillChunk = -1
 	}
 	hasKerberos := c.cfg.conf != nil && c.cfg.conf.KerberosEnabled()
-	if c.cfg.CopyNamespace && len(c.nameNodes) == 1 && !hasKerberos {
-		cfg.NameNode.Durable.Copies = namenode.DefaultCopies
+	if c.cfg.KeepNameCopies && len(c.nameNodes) == 1 && !hasKerberos {
+		cfg.NameNode.Durable.NameCopies = namenode.DefaultNameCopies
 	}
 	if nn.httpPort != "" {
 		cfg.HTTP = net.JoinHostPort(c.addrs.bind, nn.httpPort)

@@ -49,8 +49,8 @@ const DirName = "namespace"
 // ManifestName is the name of the file that lists a copy's other files.
 const ManifestName = "manifest"
 
-// The manifest is the magic number, a protocol.NameManifest as a msgpack array of its fields, and the
-// big-endian CRC32C of both. The magic number ends with the format's version.
+// The manifest is the magic number, a protocol.NameManifest as a msgpack array of its fields, and
+// the big-endian CRC32C of both. The magic number ends with the format's version.
 const (
 	manifestMagic   = "RDBTCOPY\x01"
 	maxManifestSize = 16 << 20

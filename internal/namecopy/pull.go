@@ -370,7 +370,9 @@ func (p *pull) copyLogState(next, old *protocol.NameManifest) {
 
 // removeSupersededFiles removes the files of the old manifest, and the fetched image, unless the
 // next manifest lists them. Both may be nil.
-func (p *pull) removeSupersededFiles(old *protocol.NameManifest, image *protocol.NameFile, next *protocol.NameManifest) error {
+func (p *pull) removeSupersededFiles(
+	old *protocol.NameManifest, image *protocol.NameFile, next *protocol.NameManifest,
+) error {
 	var superseded []protocol.NameFile
 	if old != nil {
 		superseded = listFiles(old)
@@ -504,7 +506,9 @@ func openSegment(
 }
 
 // copyBatches writes the remaining batches of a segment to w, each once it has been verified.
-func copyBatches(w io.Writer, reader *editlog.Reader, described *protocol.NameManifest, listed protocol.NameFile) error {
+func copyBatches(
+	w io.Writer, reader *editlog.Reader, described *protocol.NameManifest, listed protocol.NameFile,
+) error {
 	if err := reader.CopyBatches(w); err != nil {
 		return err
 	}

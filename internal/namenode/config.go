@@ -148,11 +148,11 @@ type LeaseConfig struct {
 	Retry time.Duration
 }
 
-// CopiesKey is the setting for DurableConfig.Copies.
-const CopiesKey = "redoubt.namenode.namespace.copies"
+// NameCopiesKey is the setting for DurableConfig.NameCopies.
+const NameCopiesKey = "redoubt.namenode.namespace.copies"
 
-// DefaultCopies is the default of CopiesKey without high availability and without Kerberos.
-const DefaultCopies = 3
+// DefaultNameCopies is the default of NameCopiesKey without high availability and without Kerberos.
+const DefaultNameCopies = 3
 
 // DurableConfig configures the edit log and checkpoints.
 type DurableConfig struct {
@@ -161,12 +161,12 @@ type DurableConfig struct {
 	CheckpointTxns   int64         // edits between checkpoints (dfs.namenode.checkpoint.txns)
 	CheckpointPeriod time.Duration // time between checkpoints (dfs.namenode.checkpoint.period)
 	Retain           int           // fsimages to retain (dfs.namenode.num.checkpoints.retained)
-	// Copies is the number of DataNodes that keep a copy of the namespace (CopiesKey). Zero means
-	// none, and is the only valid value with HA.
-	Copies int
-	// MaxTimeWithoutCopy is how long all those copies may be missing or outdated before that is a
-	// problem; default 5 min. Tests lower it.
-	MaxTimeWithoutCopy time.Duration
+	// NameCopies is the number of DataNodes that keep a copy of the namespace (NameCopiesKey). Zero
+	// means none, and is the only valid value with HA.
+	NameCopies int
+	// MaxTimeWithoutNameCopy is how long all those copies may be missing or outdated before that is
+	// a problem; default 5 min. Tests lower it.
+	MaxTimeWithoutNameCopy time.Duration
 	// RetryCacheExpiry is how long a retried call is not executed again
 	// (dfs.namenode.retrycache.expirytime.millis).
 	RetryCacheExpiry time.Duration
@@ -250,7 +250,7 @@ func (c Config) WithDefaults() Config {
 	c.Durable.CheckpointTxns = cmp.Or(c.Durable.CheckpointTxns, 1_000_000)
 	c.Durable.CheckpointPeriod = cmp.Or(c.Durable.CheckpointPeriod, time.Hour)
 	c.Durable.Retain = cmp.Or(c.Durable.Retain, 2)
-	c.Durable.MaxTimeWithoutCopy = cmp.Or(c.Durable.MaxTimeWithoutCopy, 5*time.Minute)
+	c.Durable.MaxTimeWithoutNameCopy = cmp.Or(c.Durable.MaxTimeWithoutNameCopy, 5*time.Minute)
 	c.Durable.RetainedEvents = cmp.Or(c.Durable.RetainedEvents, 1_000_000)
 	c.Durable.EventsPerCall = cmp.Or(c.Durable.EventsPerCall, 1000)
 	retry := namespace.DefaultRetryCacheLimits()
@@ -332,9 +332,9 @@ func (c Config) Validate() error {
 		"dfs.namenode.checkpoint.txns %d is not positive", c.Durable.CheckpointTxns)
 	need(c.Durable.CheckpointPeriod > 0,
 		"dfs.namenode.checkpoint.period %v is not positive", c.Durable.CheckpointPeriod)
-	need(c.Durable.Copies >= 0, "%s %d is negative", CopiesKey, c.Durable.Copies)
-	need(c.Durable.Copies <= 0 || c.Group == nil,
-		"%s cannot be combined with high availability, where every NameNode has a copy: unset it", CopiesKey)
+	need(c.Durable.NameCopies >= 0, "%s %d is negative", NameCopiesKey, c.Durable.NameCopies)
+	need(c.Durable.NameCopies <= 0 || c.Group == nil,
+		"%s cannot be combined with high availability, where every NameNode has a copy: unset it", NameCopiesKey)
 	need((c.Hosts.Include == "" && c.Hosts.Exclude == "") || c.Hosts.ReadFile != nil,
 		"dfs.hosts: no file reader is configured")
 

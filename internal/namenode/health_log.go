@@ -134,7 +134,7 @@ func (n *NameNode) logDataNodeChanges(now time.Time) {
 			log.write(slog.LevelInfo, "DataNode was removed", removed[uuid].Info)
 			delete(logged.nodes, uuid)
 			n.volumeReports.forgetDataNode(uuid)
-			n.copies.forgetDataNode(uuid)
+			n.nameCopies.forgetDataNode(uuid)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (n *NameNode) listProblems(
 	addLeavingProblems(&list, stats, nodes)
 	n.addUnregisteredHostsProblem(&list)
 	n.addSpaceProblems(&list, stats, mayReturn)
-	n.addCopyProblem(&list, nodes)
+	n.addNameCopyProblem(&list, nodes)
 
 	if err := n.journal.Stats().CheckpointErr; err != "" {
 		list.Add(health.NameNodeCheckpointFailed, health.Critical, "the last checkpoint failed: "+err,

@@ -38,10 +38,10 @@ func (n *NameNode) ClusterStatus(ctx context.Context) *health.Status {
 			Remaining:   stats.Remaining,
 			Quarantined: n.volumeReports.countQuarantinedBytes(nodes),
 		},
-		Namespace: health.Namespace{Files: counts.Files, Directories: counts.Directories, Blocks: counts.Blocks},
-		Repair:    n.repairProgress(&stats),
-		Upgrading: n.UpgradeState().InProgress(),
-		Copies:    n.describeCopies(nodes),
+		Namespace:  health.Namespace{Files: counts.Files, Directories: counts.Directories, Blocks: counts.Blocks},
+		Repair:     n.repairProgress(&stats),
+		Upgrading:  n.UpgradeState().InProgress(),
+		NameCopies: n.describeNameCopies(nodes),
 	}
 }
 

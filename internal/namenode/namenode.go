@@ -64,7 +64,7 @@ type NameNode struct {
 	dataNodeProcesses  *datanodeProcessTracker
 	heartbeatResponses heartbeatResponseCache
 	volumeReports      volumeTracker
-	copies             *copyTracker
+	nameCopies         *nameCopyTracker
 
 	// Other in-memory state, which a restart discards.
 	groups      *usergroups.GroupCache
@@ -86,11 +86,11 @@ type NameNode struct {
 	rollbackImage  *rollbackImageKeeper
 	uncommitted    uncommittedRetention
 
-	longReads   longReadQueues
-	copyReads   *semaphore.Weighted // of maxCopyReads
-	pagedDiffs  pagedDiffCache
-	requestPool requestPool
-	recordPool  sync.Pool // pool of *[]byte buffers for encoded edits
+	longReads     longReadQueues
+	nameCopyReads *semaphore.Weighted // of maxNameCopyReads
+	pagedDiffs    pagedDiffCache
+	requestPool   requestPool
+	recordPool    sync.Pool // pool of *[]byte buffers for encoded edits
 
 	active activeServices
 	close  func() error // shuts the NameNode down; idempotent

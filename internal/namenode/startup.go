@@ -93,8 +93,9 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	}
 	n.dataNodeProcesses = newDataNodeProcessTracker(
 		cfg.Blocks.Liveness.Heartbeat, cfg.Log, n.blocks.RecordConnection)
-	n.copies = newCopyTracker(cfg.Durable.Copies, cfg.Blocks.Liveness.Heartbeat, n.blocks.IsUpAndInService, now)
-	n.copyReads = semaphore.NewWeighted(maxCopyReads)
+	heartbeat := cfg.Blocks.Liveness.Heartbeat
+	n.nameCopies = newNameCopyTracker(cfg.Durable.NameCopies, heartbeat, n.blocks.IsUpAndInService, now)
+	n.nameCopyReads = semaphore.NewWeighted(maxNameCopyReads)
 	if err := n.initComponents(&cfg); err != nil {
 		return nil, err
 	}

@@ -13,8 +13,8 @@ const MaxNameFileRead = 1 << 20
 // SetAsideRetention is the least time for which a DataNode keeps a copy that it has set aside.
 const SetAsideRetention = 7 * 24 * time.Hour
 
-// NameManifest describes a NameNode's own namespace, or a DataNode's copy of it: an fsimage, and the
-// segments of the edit log that lead from there to TxID.
+// NameManifest describes a NameNode's own namespace, or a DataNode's copy of it: an fsimage, and
+// the segments of the edit log that lead from there to TxID.
 type NameManifest struct {
 	// ID names the copy in a NameFileRequest. It is "" for a NameNode's own namespace.
 	ID      string
@@ -86,8 +86,8 @@ func (c *NameManifest) Continues(other *NameManifest) bool {
 // NameFileRequest asks for a byte range of a file that a NameManifest lists.
 type NameFileRequest struct {
 	Copy string // NameManifest.ID
-	// Epoch is NameManifest.LastEpoch. The request fails if that has changed, because the name may then
-	// stand for another file.
+	// Epoch is NameManifest.LastEpoch. The request fails if that has changed, because the name may
+	// then stand for another file.
 	Epoch  uint64
 	Name   string
 	Offset int64
@@ -105,11 +105,11 @@ type NameCopyReport struct {
 	// Err says why the DataNode has failed to update its copy. It is repeated for a minute, during
 	// which the DataNode does not try again.
 	Err      string
-	SetAside []SetAsideCopy
+	SetAside []SetAsideNameCopy
 }
 
-// SetAsideCopy summarizes a copy of the namespace that a DataNode no longer updates.
-type SetAsideCopy struct {
+// SetAsideNameCopy summarizes a copy of the namespace that a DataNode no longer updates.
+type SetAsideNameCopy struct {
 	TxID                 dfs.TxID // 0 if the copy is unreadable
 	EditedAt, SetAsideAt int64    // as in NameManifest
 	Bytes                int64

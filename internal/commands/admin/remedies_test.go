@@ -711,11 +711,11 @@ func newNoCopyCase() remedyCase {
 	var areCopiesOff atomic.Bool
 	configure := func(cfg *nameserver.Config) {
 		if !areCopiesOff.Load() {
-			cfg.NameNode.Durable.Copies, cfg.NameNode.Durable.MaxTimeWithoutCopy = 1, time.Millisecond
+			cfg.NameNode.Durable.NameCopies, cfg.NameNode.Durable.MaxTimeWithoutNameCopy = 1, time.Millisecond
 		}
 	}
 	return remedyCase{
-		code: health.NameNodeNoCopy, cluster: remedyCluster{Config: minicluster.Config{Server: configure}},
+		code: health.NameNodeNoNameCopy, cluster: remedyCluster{Config: minicluster.Config{Server: configure}},
 		cause: func(o *operator) { o.stopDataNode(0) },
 		follow: func(o *operator) {
 			o.told("Start a DataNode").startDataNode(0)

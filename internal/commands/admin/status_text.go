@@ -52,8 +52,8 @@ func printStatus(w io.Writer, status *health.Status) {
 		printRow(w, "Namespace:", formatCount(namespace.Files, "file", "files")+", "+
 			formatCount(namespace.Directories, "directory", "directories")+", "+
 			formatCount(namespace.Blocks, "block", "blocks"))
-		printRows(w, "Copies:", status.Copies.DescribeHeld())
-		printRows(w, "Set aside:", status.Copies.DescribeSetAside())
+		printRows(w, "Copies:", status.NameCopies.DescribeHeld())
+		printRows(w, "Set aside:", status.NameCopies.DescribeSetAside())
 		printRow(w, "Versions:", formatVersions(status))
 		printRow(w, "Repair:", formatRepair(&status.Repair))
 	}

@@ -163,7 +163,7 @@ func (o *options) parseArgs(e *cli.Env, args []string) (exitStatus int, mustExit
 		return cli.ExitUsage, true
 	}
 
-	o.cfg.CopyNamespace = o.cfg.Dir != ""
+	o.cfg.KeepNameCopies = o.cfg.Dir != ""
 	if err := o.applyStoredNodes(flags); err != nil {
 		return reportError(e, addHintToStartupError(err, o.cfg.Dir)), true
 	}

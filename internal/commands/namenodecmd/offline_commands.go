@@ -86,7 +86,7 @@ func (t offlineTool) formatRestoreAdvice(from string) string {
 
 // addLostDirAdvice appends the remedy for a lost name directory to the error that has stopped a
 // standalone NameNode's edit log.
-func (t offlineTool) addLostDirAdvice(err error, copies health.Copies) error {
+func (t offlineTool) addLostDirAdvice(err error, copies health.NameCopies) error {
 	if copies.Wanted == 0 && len(copies.Held) == 0 {
 		return err
 	}

@@ -36,9 +36,9 @@ func TestFormatIfEmptyNamesRestore(t *testing.T) {
 
 func TestLostDirAdviceNamesFollowers(t *testing.T) {
 	tool, lost := offlineTool{Program: "namenode", Flags: " --conf etc"}, errors.New("no name directory is left")
-	copies := health.Copies{Wanted: 3, Held: []health.Copy{{DataNode: "a:1"}, {DataNode: "b:2"}}}
+	copies := health.NameCopies{Wanted: 3, Held: []health.NameCopy{{DataNode: "a:1"}, {DataNode: "b:2"}}}
 	require.ErrorContains(t, tool.addLostDirAdvice(lost, copies), "namenode recover --from a:1,b:2 --conf etc")
-	require.Equal(t, lost, tool.addLostDirAdvice(lost, health.Copies{}))
+	require.Equal(t, lost, tool.addLostDirAdvice(lost, health.NameCopies{}))
 }
 
 // The blocks that a copy describes may all be on other volumes.

@@ -255,7 +255,7 @@ func serveNameNode(
 		code = program.ExitFailed
 		if srv.NameNode().Err() != nil {
 			code = exitEditLogFailed
-			err = newOfflineTool(a, a.Stderr).addLostDirAdvice(err, srv.NameNode().NamespaceCopies())
+			err = newOfflineTool(a, a.Stderr).addLostDirAdvice(err, srv.NameNode().DescribeNameCopies())
 		}
 		a.ReportFailure("run", err, code)
 	}
@@ -337,7 +337,7 @@ func runRecover(ctx context.Context, a *program.App, args []string) int {
 
 	tool := newOfflineTool(a, a.Stdout)
 	if flags.Changed("from") {
-		return reportErrorAndGetExitCode(a, "recover", tool.RestoreCopy(ctx, conf, cfg, *from, *choice, a.Stdin))
+		return reportErrorAndGetExitCode(a, "recover", tool.RestoreNameCopy(ctx, conf, cfg, *from, *choice, a.Stdin))
 	}
 	return reportErrorAndGetExitCode(a, "recover", tool.Recover(ctx, cfg, *choice, a.Stdin))
 }

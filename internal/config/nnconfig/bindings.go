@@ -228,7 +228,7 @@ var Bindings = config.BindReplacePolicy(webHDFSWriteConfig, site.Bindings{
 	"redoubt.namenode.namespace.copies": {
 		// The field's zero value must not be shown as the default, which ServerConfig chooses.
 		site.BindFunc(func(c *namenode.Config, copies int) error {
-			c.Durable.Copies = copies
+			c.Durable.NameCopies = copies
 			return nil
 		}),
 	},

@@ -30,7 +30,7 @@ func Load(from site.Sources) (*config.Conf, error) {
 func ServerConfig(c *config.Conf, log *slog.Logger) (server.Config, error) {
 	cfg := server.Config{NameNode: namenode.Config{Superuser: c.User(), Log: log}}
 	if c.HAIdentity().IsStandalone() && !c.KerberosEnabled() {
-		cfg.NameNode.Durable.Copies = namenode.DefaultCopies // unless the setting replaces it
+		cfg.NameNode.Durable.NameCopies = namenode.DefaultNameCopies // unless the setting replaces it
 	}
 	fillErr := fillServerConfig(c, &cfg)
 	nameNodeErr := fillNameNodeConfig(c, &cfg.NameNode)

@@ -53,8 +53,8 @@ type Mode struct {
 	ended           time.Time     // when startup safe mode ended, or zero
 	lastCounts      Counts
 	forceExitReason string       // why safe mode needs "-safemode forceExit", or ""
-	newerCopies     []string     // see RecordCopy; sorted
-	hasSeenCopy     bool         // see RecordCopy
+	newerCopies     []string     // see RecordNameCopy; sorted
+	hasSeenCopy     bool         // see RecordNameCopy
 	loggedStage     startupStage // last startup stage reported in the server log
 }
 
@@ -302,9 +302,9 @@ func (m *Mode) NewAwaitingReportsError(path, msg string) error {
 // maxNewerCopies is the number of DataNodes that ForceExitAdvice names.
 const maxNewerCopies = 10
 
-// RecordCopy notes the IPC address of a DataNode that has a copy of the namespace, and whether that
-// has edits which this NameNode lacks. It matters only while safe mode lasts.
-func (m *Mode) RecordCopy(addr string, isNewer bool) {
+// RecordNameCopy notes the IPC address of a DataNode that has a copy of the namespace, and whether
+// that has edits which this NameNode lacks. It matters only while safe mode lasts.
+func (m *Mode) RecordNameCopy(addr string, isNewer bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hasSeenCopy = true

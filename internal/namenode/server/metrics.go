@@ -209,11 +209,11 @@ func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 }
 
 // listCopyAges returns the values of descCopyAge by DataNode.
-func listCopyAges(copies health.Copies) map[string]float64 {
+func listCopyAges(copies health.NameCopies) map[string]float64 {
 	ages := map[string]float64{}
 	for _, held := range copies.Held {
 		switch {
-		case held.State == health.CopyDown:
+		case held.State == health.NameCopyDown:
 		case held.AgeSeconds < 0:
 			ages[held.DataNode] = math.Inf(1)
 		default:
@@ -232,7 +232,7 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 
 	c.collectJournalMetrics(ch, gauge)
-	for dataNode, age := range listCopyAges(c.nn.NamespaceCopies()) {
+	for dataNode, age := range listCopyAges(c.nn.DescribeNameCopies()) {
 		gauge(descCopyAge, age, dataNode)
 	}
 	peers := queryPeerStatuses(c.nn)

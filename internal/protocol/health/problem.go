@@ -70,7 +70,7 @@ const (
 	NameNodeAuditLogFailed   Code = "namenode_audit_log_failed"
 	NameNodeSafeMode         Code = "namenode_safe_mode"
 	NameNodeCommitStalled    Code = "namenode_commit_stalled"
-	NameNodeNoCopy           Code = "namenode_no_copy"
+	NameNodeNoNameCopy       Code = "namenode_no_copy"
 
 	HANoActive    Code = "ha_no_active"
 	HAUnreachable Code = "ha_unreachable"
@@ -92,7 +92,7 @@ func Codes() []Code {
 		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent,
 		DataNodeQuarantine, DataNodeScrubOverdue, DataNodeRAIDDiskErrors,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
-		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled, NameNodeNoCopy,
+		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled, NameNodeNoNameCopy,
 		HANoActive, HAUnreachable, HALagging, HAClockSkew, HAEvenVoters, HANoRollbackImage,
 	}
 }

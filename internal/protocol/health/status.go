@@ -14,7 +14,7 @@ type Status struct {
 	Namespace  Namespace  `json:"namespace"`
 	Repair     Repair     `json:"repair"`
 	Upgrading  bool       `json:"upgrading"` // an upgrade has not been finalized yet
-	Copies     Copies     `json:"copies"`
+	NameCopies NameCopies `json:"copies"`
 }
 
 // The states of a NameNode in a Status.

@@ -37,7 +37,7 @@ type Config struct {
 	NameDirs       int // name directories of each NameNode, each on its own disk; default 1
 	Volumes        int // volumes of each DataNode, each on its own disk; default 1
 	CheckpointTxns int // transactions between two checkpoints; default 25
-	Copies         int // DataNodes that keep a copy of a single NameNode's namespace
+	NameCopies     int // DataNodes that keep a copy of a single NameNode's namespace
 	// ArrayDisks, if not 0, gives each DataNode one RAID-5 array of that many disks (at least 3)
 	// instead of Volumes. Its stripe unit is ArrayUnit.
 	ArrayDisks  int
@@ -231,7 +231,7 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 		}, UncommittedRetention: 10 * time.Second},
 		Durable: namenode.DurableConfig{
 			CheckpointTxns: int64(c.cfg.CheckpointTxns), FillChunk: logPreallocation, DigestEvery: 5,
-			Copies: c.cfg.Copies,
+			NameCopies: c.cfg.NameCopies,
 		},
 		Blocks: blockmanager.Config{
 			Seed: c.cfg.Seed,

@@ -125,10 +125,10 @@ func (l *nameDirLoss) waitForCopies(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, MaxRepairTime)
 	defer cancel()
 
-	wanted := min(l.cluster.cfg.Copies, len(l.cluster.DataNodes))
-	isBehind := func(c health.Copy) bool { return c.State != health.CopyCurrent || c.AgeSeconds != 0 }
+	wanted := min(l.cluster.cfg.NameCopies, len(l.cluster.DataNodes))
+	isBehind := func(c health.NameCopy) bool { return c.State != health.NameCopyCurrent || c.AgeSeconds != 0 }
 	return l.cluster.retryUntilSuccess(ctx, func(context.Context) error {
-		held := l.nameNode.NameNode().NamespaceCopies().Held
+		held := l.nameNode.NameNode().DescribeNameCopies().Held
 		if len(held) != wanted || slices.ContainsFunc(held, isBehind) {
 			return fmt.Errorf("the namespace should have %d current copies, but has %+v", wanted, held)
 		}
@@ -281,7 +281,7 @@ func (l *nameDirLoss) restore(ctx context.Context) (dfs.TxID, error) {
 	command.fs = &processFS{c: l.cluster, process: command}
 	repairer := journal.Repairer{FS: command.fs, Names: l.nameNode.dirs()}
 	for _, offer := range offers {
-		restored, err := repairer.Restore(ctx, offer.source, &offer.NameCopy)
+		restored, err := repairer.Restore(ctx, offer.source, &offer.NameManifest)
 		switch {
 		case errors.As(err, new(*journal.FetchError)) && l.hasDamagedCopy(offer.holder):
 			l.log.Info("PLAN: a fault has corrupted a copy", "node", offer.holder, "err", err)

@@ -26,7 +26,7 @@ type Shape struct {
 	FormationCrashes bool
 	OldRelease       bool
 	CheckpointTxns   int
-	Copies           int
+	NameCopies       int
 	DataNodes        int
 	Racks            int
 	Volumes          int
@@ -162,10 +162,10 @@ func (s Shape) validate() error {
 	if s.LoseDataNodes < 0 || s.LoseDataNodes >= s.DataNodes {
 		return errors.New("a plan needs a DataNode that it does not lose")
 	}
-	if s.Copies < 0 || s.Copies > 0 && s.NameNodes > 1 {
+	if s.NameCopies < 0 || s.NameCopies > 0 && s.NameNodes > 1 {
 		return errors.New("copies must be positive, and needs a single NameNode")
 	}
-	if s.LoseNameDirs && (s.Copies == 0 || s.hasOtherEnding()) {
+	if s.LoseNameDirs && (s.NameCopies == 0 || s.hasOtherEnding()) {
 		return errors.New("lose-name-dirs needs copies, and excludes other losses at the end")
 	}
 	if s.ColinmarcCalls && (s.SmallBlocks || s.NativeCalls) {
@@ -203,7 +203,7 @@ func (s Shape) config() Config {
 		FormationCrashes: s.FormationCrashes,
 		OldRelease:       s.OldRelease,
 		CheckpointTxns:   s.CheckpointTxns,
-		Copies:           s.Copies,
+		NameCopies:       s.NameCopies,
 		Datanodes:        s.DataNodes,
 		Racks:            s.Racks,
 		Volumes:          s.Volumes,

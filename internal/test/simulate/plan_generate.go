@@ -20,7 +20,7 @@ func GeneratePlan(seed uint64) *Plan {
 	// These choices have their own random numbers, so that they change nothing else in a seed's plan.
 	rng := rand.New(rand.NewPCG(seed, 4))
 	if s := &plan.Shape; s.NameNodes == 1 && rng.IntN(2) == 0 {
-		s.Copies = namenode.DefaultCopies
+		s.NameCopies = namenode.DefaultNameCopies
 		s.LoseNameDirs = !s.hasOtherEnding() && rng.IntN(3) > 0
 	}
 	return plan

@@ -68,7 +68,7 @@ func (s *shrinker) simplifyCluster() {
 	s.tryChange(func(p *Plan) { p.Shape.NameNodes = min(p.Shape.NameNodes, 3) })
 	s.tryChange(func(p *Plan) { p.Shape.NameNodes = 1 })
 	s.tryChange(func(p *Plan) { p.Shape.NameDirs = 1 })
-	s.tryChange(func(p *Plan) { p.Shape.Copies, p.Shape.LoseNameDirs = 0, false })
+	s.tryChange(func(p *Plan) { p.Shape.NameCopies, p.Shape.LoseNameDirs = 0, false })
 	s.tryChange(func(p *Plan) { p.Shape.Racks = 0 })
 	s.tryChange(func(p *Plan) { p.Shape.BatchSize = 0 })
 	s.tryChange(func(p *Plan) { p.Shape.BlockTokens = false })

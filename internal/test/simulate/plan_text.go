@@ -122,7 +122,7 @@ func (s *Shape) textFields() []textField {
 		{"formation-crashes", &s.FormationCrashes},
 		{"old-release", &s.OldRelease},
 		{"checkpoint-txns", &s.CheckpointTxns},
-		{"copies", &s.Copies},
+		{"copies", &s.NameCopies},
 		{"datanodes", &s.DataNodes},
 		{"racks", &s.Racks},
 		{"volumes", &s.Volumes},

@@ -182,7 +182,7 @@ func (in *Inspector) measureArrayBookkeepingLocked(n *Node) (bytes int64) {
 // measureNameCopiesLocked returns the most bytes that a DataNode's copies of the namespace take on
 // its disks.
 func (in *Inspector) measureNameCopiesLocked(n *Node) (bytes int64) {
-	if in.c.cfg.Copies == 0 {
+	if in.c.cfg.NameCopies == 0 {
 		return 0
 	}
 

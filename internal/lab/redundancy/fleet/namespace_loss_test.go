@@ -16,7 +16,7 @@ func TestOneCopyOfNamespaceIsLostWithItsDiskNodeOrRack(t *testing.T) {
 }
 
 // If only disks fail, n copies are an n-way mirror.
-func TestNamespaceCopiesMatchTextbookMTTDL(t *testing.T) {
+func TestNameCopiesMatchTextbookMTTDL(t *testing.T) {
 	for nodes, copies := range map[int]int{1: 2, 2: 3, 3: 4, 12: 4} {
 		const repairHours = 48
 		c := clusterWithoutFailures(nodes, 1, 1)

@@ -17,10 +17,10 @@ var holderTime = time.Unix(1_000_000, 0)
 
 // parseHolders reads descriptions such as "a:copy,remote b:follower". A copy ends at transaction 10
 // and is complete at holderTime, unless a further word says otherwise.
-func parseHolders(text string) (holders []*copyHolder) {
+func parseHolders(text string) (holders []*nameCopyHolder) {
 	for description := range strings.FieldsSeq(text) {
 		uuid, words, _ := strings.Cut(description, ":")
-		h := &copyHolder{uuid: uuid}
+		h := &nameCopyHolder{uuid: uuid}
 		for word := range strings.SplitSeq(words, ",") {
 			switch word {
 			case "copy":
@@ -75,32 +75,33 @@ func TestDecideNameCopyCommand(t *testing.T) {
 	for _, tt := range []struct {
 		name, holder, followers string
 		wanted                  int
-		phase                   copyPhase
+		phase                   nameCopyPhase
 		action                  protocol.NameCopyAction
 		mayExpire               bool
 	}{
-		{"follower", "x:follower", "x", 2, copiesSettled, follow, false},
-		{"follower during startup", "x:copy,follower", "x:copy", 1, copiesStarting, follow, false},
-		{"only DataNode", "x:copy,follower", "x:copy", 3, copiesSettled, follow, true},
-		{"bystander", "x", "a:copy b:copy", 2, copiesSettled, keep, true},
-		{"replaced", "x:copy", "a:copy b:copy", 2, copiesSettled, remove, true},
-		{"replaced during startup", "x:copy", "a:copy b:copy", 2, copiesStarting, keep, false},
-		{"no successor", "x:copy", "", 2, copiesSettled, keep, false},
-		{"too few successors", "x:copy", "a:copy", 2, copiesSettled, keep, true},
-		{"unfinished successor", "x:copy", "a:copy b", 2, copiesSettled, keep, false},
-		{"stale successor", "x:copy", "a:copy b:copy,stale", 2, copiesSettled, keep, false},
-		{"shorter successor", "x:copy", "a:copy b:copy,shorter", 2, copiesSettled, keep, true},
-		{"only copy on another host", "x:copy,remote", "a:copy b:copy", 2, copiesSettled, keep, true},
-		{"second copy on another host", "x:copy,remote", "a:copy b:copy,remote", 2, copiesSettled, remove, true},
-		{"another history", "x:diverged", "a:copy b:copy", 2, copiesSettled, setAside, true},
-		{"another history at the first start", "x:diverged", "", 2, copiesFirstStart, keep, false},
-		{"another history during startup", "x:diverged", "", 2, copiesStarting, keep, false},
-		{"another history while fenced", "x:diverged", "", 2, copiesFrozen, keep, false},
-		{"off", "x:copy,remote", "", 0, copiesSettled, remove, true},
-		{"off, with another history", "x:diverged", "", 0, copiesSettled, setAside, true},
-		{"off, on a standby", "x:diverged", "", 0, copiesFrozen, keep, false},
+		{"follower", "x:follower", "x", 2, nameCopiesSettled, follow, false},
+		{"follower during startup", "x:copy,follower", "x:copy", 1, nameCopiesStarting, follow, false},
+		{"only DataNode", "x:copy,follower", "x:copy", 3, nameCopiesSettled, follow, true},
+		{"bystander", "x", "a:copy b:copy", 2, nameCopiesSettled, keep, true},
+		{"replaced", "x:copy", "a:copy b:copy", 2, nameCopiesSettled, remove, true},
+		{"replaced during startup", "x:copy", "a:copy b:copy", 2, nameCopiesStarting, keep, false},
+		{"no successor", "x:copy", "", 2, nameCopiesSettled, keep, false},
+		{"too few successors", "x:copy", "a:copy", 2, nameCopiesSettled, keep, true},
+		{"unfinished successor", "x:copy", "a:copy b", 2, nameCopiesSettled, keep, false},
+		{"stale successor", "x:copy", "a:copy b:copy,stale", 2, nameCopiesSettled, keep, false},
+		{"shorter successor", "x:copy", "a:copy b:copy,shorter", 2, nameCopiesSettled, keep, true},
+		{"only copy on another host", "x:copy,remote", "a:copy b:copy", 2, nameCopiesSettled, keep, true},
+		{"second copy on another host", "x:copy,remote", "a:copy b:copy,remote", 2, nameCopiesSettled, remove, true},
+		{"another history", "x:diverged", "a:copy b:copy", 2, nameCopiesSettled, setAside, true},
+		{"another history at the first start", "x:diverged", "", 2, nameCopiesFirstStart, keep, false},
+		{"another history during startup", "x:diverged", "", 2, nameCopiesStarting, keep, false},
+		{"another history while fenced", "x:diverged", "", 2, nameCopiesFrozen, keep, false},
+		{"off", "x:copy,remote", "", 0, nameCopiesSettled, remove, true},
+		{"off, with another history", "x:diverged", "", 0, nameCopiesSettled, setAside, true},
+		{"off, on a standby", "x:diverged", "", 0, nameCopiesFrozen, keep, false},
 	} {
-		got := decideNameCopyCommand(parseHolders(tt.holder)[0], parseHolders(tt.followers), tt.wanted, tt.phase, holderTime)
+		holder, followers := parseHolders(tt.holder)[0], parseHolders(tt.followers)
+		got := decideNameCopyCommand(holder, followers, tt.wanted, tt.phase, holderTime)
 		require.Equal(t, protocol.NameCopyCommand{Action: tt.action, MayExpire: tt.mayExpire}, got, tt.name)
 	}
 }
@@ -108,11 +109,12 @@ func TestDecideNameCopyCommand(t *testing.T) {
 func TestCopyIsCurrentUnderContinuousLoad(t *testing.T) {
 	const heartbeat = 3 * time.Second
 	now, history := holderTime, &protocol.NameManifest{TxID: 1000}
-	tracker := newCopyTracker(1, heartbeat, func(string) bool { return true }, now)
+	tracker := newNameCopyTracker(1, heartbeat, func(string) bool { return true }, now)
 	isCurrentAt := func(txid dfs.TxID) bool {
 		now, history.TxID = now.Add(heartbeat), history.TxID+300
 		report := protocol.NameCopyReport{CanFollow: true, HasCopy: true, Position: protocol.LogPosition{TxID: txid}}
-		return tracker.recordHeartbeat(&copyHeartbeat{uuid: "a", report: report}, history, copiesSettled, now).MayExpire
+		beat := &nameCopyHeartbeat{uuid: "a", report: report}
+		return tracker.recordHeartbeat(beat, history, nameCopiesSettled, now).MayExpire
 	}
 
 	// The copy is always a second behind. Its first report cannot show that.
@@ -133,11 +135,11 @@ func TestCopyIsCurrentUnderContinuousLoad(t *testing.T) {
 func TestCopyTrackerDoesNotGrowWithCluster(t *testing.T) {
 	const dataNodes, wanted = 10_000, 3
 	lookups := 0
-	tracker := newCopyTracker(wanted, time.Second, func(string) bool { lookups++; return true }, holderTime)
+	tracker := newNameCopyTracker(wanted, time.Second, func(string) bool { lookups++; return true }, holderTime)
 
 	for i := range dataNodes {
-		beat := &copyHeartbeat{uuid: fmt.Sprint(dataNodes - i), report: protocol.NameCopyReport{CanFollow: true}}
-		command := tracker.recordHeartbeat(beat, nil, copiesSettled, holderTime)
+		beat := &nameCopyHeartbeat{uuid: fmt.Sprint(dataNodes - i), report: protocol.NameCopyReport{CanFollow: true}}
+		command := tracker.recordHeartbeat(beat, nil, nameCopiesSettled, holderTime)
 		require.Equal(t, i < wanted, command.Action == protocol.NameCopyFollow)
 	}
 	require.Len(t, tracker.holders, wanted)
@@ -146,15 +148,15 @@ func TestCopyTrackerDoesNotGrowWithCluster(t *testing.T) {
 
 func TestFollowerIsKnownByUUIDAndAddress(t *testing.T) {
 	own, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
-	tracker := newCopyTracker(1, time.Second, func(string) bool { return true }, holderTime)
-	beat := &copyHeartbeat{uuid: "a", caller: own, report: protocol.NameCopyReport{CanFollow: true}}
-	tracker.recordHeartbeat(beat, nil, copiesSettled, holderTime)
+	tracker := newNameCopyTracker(1, time.Second, func(string) bool { return true }, holderTime)
+	beat := &nameCopyHeartbeat{uuid: "a", caller: own, report: protocol.NameCopyReport{CanFollow: true}}
+	tracker.recordHeartbeat(beat, nil, nameCopiesSettled, holderTime)
 
 	require.True(t, tracker.isFollowerAt("a", own))
 	require.False(t, tracker.isFollowerAt("a", other))
 	require.False(t, tracker.isFollowerAt("b", own))
 
 	beat.report.Err = "disk full"
-	tracker.recordHeartbeat(beat, nil, copiesSettled, holderTime)
+	tracker.recordHeartbeat(beat, nil, nameCopiesSettled, holderTime)
 	require.False(t, tracker.isFollowerAt("a", own))
 }

@@ -18,22 +18,24 @@ import (
 // Each heartbeat compares only its own DataNode with the followers, so its cost does not depend on
 // the size of the cluster. A vacancy goes to the next candidate that sends a heartbeat.
 
-// copyPhase says how far the NameNode may trust its own history.
-type copyPhase uint8
+// nameCopyPhase says how far the NameNode may trust its own history.
+type nameCopyPhase uint8
 
 const (
-	// copiesFrozen is the phase of a standby, and of a NameNode that is fenced or known to lack edits.
-	copiesFrozen copyPhase = iota
-	// copiesStarting lasts while the NameNode may yet turn out to run on an older directory.
-	copiesStarting
-	// copiesFirstStart is copiesStarting in a new cluster, whose first copies need not wait.
-	copiesFirstStart
-	// copiesSettled lets the NameNode create, set aside and delete copies.
-	copiesSettled
+	// nameCopiesFrozen is the phase of a standby, and of a NameNode that is fenced or known to lack
+	// edits.
+	nameCopiesFrozen nameCopyPhase = iota
+	// nameCopiesStarting lasts while the NameNode may yet turn out to run on an older directory.
+	nameCopiesStarting
+	// nameCopiesFirstStart is nameCopiesStarting in a new cluster, whose first copies need not
+	// wait.
+	nameCopiesFirstStart
+	// nameCopiesSettled lets the NameNode create, set aside and delete copies.
+	nameCopiesSettled
 )
 
-// copyHolder is a DataNode as of its last heartbeat.
-type copyHolder struct {
+// nameCopyHolder is a DataNode as of its last heartbeat.
+type nameCopyHolder struct {
 	uuid     string
 	caller   netip.Addr // where the heartbeat came from
 	isRemote bool       // it runs on another host than the NameNode
@@ -51,7 +53,7 @@ type copyHolder struct {
 }
 
 // recordProgress compares the reported copy with the NameNode's history, which is nil if unknown.
-func (h *copyHolder) recordProgress(history *protocol.NameManifest, now time.Time) {
+func (h *nameCopyHolder) recordProgress(history *protocol.NameManifest, now time.Time) {
 	position := h.report.Position
 	h.isContinued = h.report.HasCopy && history != nil && history.Includes(position)
 	if !h.isContinued {
@@ -72,17 +74,17 @@ func (h *copyHolder) recordProgress(history *protocol.NameManifest, now time.Tim
 }
 
 // canFollow reports whether the DataNode is a candidate, provided that it is up and in service.
-func (h *copyHolder) canFollow(phase copyPhase) bool {
+func (h *nameCopyHolder) canFollow(phase nameCopyPhase) bool {
 	isAble := h.report.CanFollow && h.report.Err == ""
-	mayCreate := (phase == copiesFirstStart || phase == copiesSettled) && !h.report.HasCopy
-	return isAble && phase != copiesFrozen && (h.isContinued || mayCreate)
+	mayCreate := (phase == nameCopiesFirstStart || phase == nameCopiesSettled) && !h.report.HasCopy
+	return isAble && phase != nameCopiesFrozen && (h.isContinued || mayCreate)
 }
 
 // chooseFollowers returns up to wanted candidates, and reorders its argument. It prefers those that
 // have a copy, then those that follow already, so that copies move as rarely as possible. If any
 // candidate is on another host than the NameNode, so is one of the followers.
-func chooseFollowers(candidates []*copyHolder, wanted int) []*copyHolder {
-	rank := func(h *copyHolder) (rank int) {
+func chooseFollowers(candidates []*nameCopyHolder, wanted int) []*nameCopyHolder {
+	rank := func(h *nameCopyHolder) (rank int) {
 		if !h.isContinued {
 			rank += 2
 		}
@@ -91,26 +93,26 @@ func chooseFollowers(candidates []*copyHolder, wanted int) []*copyHolder {
 		}
 		return rank
 	}
-	slices.SortFunc(candidates, func(a, b *copyHolder) int {
+	slices.SortFunc(candidates, func(a, b *nameCopyHolder) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.uuid, b.uuid))
 	})
 
-	firstRemote := slices.IndexFunc(candidates, func(h *copyHolder) bool { return h.isRemote })
+	firstRemote := slices.IndexFunc(candidates, func(h *nameCopyHolder) bool { return h.isRemote })
 	if wanted > 0 && firstRemote >= wanted {
 		candidates[wanted-1], candidates[firstRemote] = candidates[firstRemote], candidates[wanted-1]
 	}
 	return candidates[:min(wanted, len(candidates))]
 }
 
-// decideNameCopyCommand returns the command for a DataNode. A follower is current if its copy was complete
-// at currentSince or later.
+// decideNameCopyCommand returns the command for a DataNode. A follower is current if its copy was
+// complete at currentSince or later.
 func decideNameCopyCommand(
-	h *copyHolder, followers []*copyHolder, wanted int, phase copyPhase, currentSince time.Time,
+	h *nameCopyHolder, followers []*nameCopyHolder, wanted int, phase nameCopyPhase, currentSince time.Time,
 ) (command protocol.NameCopyCommand) {
 	if h.isFollower {
 		command.Action = protocol.NameCopyFollow
 	}
-	if phase != copiesSettled {
+	if phase != nameCopiesSettled {
 		return command
 	}
 
@@ -134,9 +136,9 @@ func decideNameCopyCommand(
 	return command
 }
 
-// copyTracker remembers the followers, and the other DataNodes that report a copy or an error. It
-// is safe for concurrent use. No edit needs its lock.
-type copyTracker struct {
+// nameCopyTracker remembers the followers, and the other DataNodes that report a copy or an error.
+// It is safe for concurrent use. No edit needs its lock.
+type nameCopyTracker struct {
 	wanted int
 	// maxLag is how long ago a copy may have been complete, and still count as current.
 	maxLag time.Duration
@@ -144,29 +146,29 @@ type copyTracker struct {
 	isInService func(uuid string) bool
 
 	mu        sync.Mutex
-	holders   map[string]*copyHolder // by UUID
-	followers []*copyHolder
+	holders   map[string]*nameCopyHolder // by UUID
+	followers []*nameCopyHolder
 	// protectedAt is the last time at which a copy was complete. It is reset when the NameNode
 	// becomes able to schedule copies.
 	protectedAt time.Time
 }
 
-func newCopyTracker(
+func newNameCopyTracker(
 	wanted int, heartbeat time.Duration, isInService func(uuid string) bool, now time.Time,
-) *copyTracker {
-	return &copyTracker{
+) *nameCopyTracker {
+	return &nameCopyTracker{
 		wanted: wanted,
 		// Setting a goal, reporting it as reached and waiting for the next report take a heartbeat
 		// each. The rest allows for the follower's own interval, and for a slow pass.
 		maxLag:      3*heartbeat + 5*time.Second,
 		isInService: isInService,
-		holders:     map[string]*copyHolder{},
+		holders:     map[string]*nameCopyHolder{},
 		protectedAt: now,
 	}
 }
 
-// copyHeartbeat is what a copyTracker needs to know about a heartbeat.
-type copyHeartbeat struct {
+// nameCopyHeartbeat is what a nameCopyTracker needs to know about a heartbeat.
+type nameCopyHeartbeat struct {
 	uuid     string
 	caller   netip.Addr
 	isRemote bool
@@ -176,15 +178,15 @@ type copyHeartbeat struct {
 // recordHeartbeat updates the choice of followers, and returns the command for the heartbeat's
 // DataNode. history is the NameNode's, taken after the heartbeat arrived. It is nil if the DataNode
 // has no copy, or if the NameNode cannot compare a copy with its log.
-func (t *copyTracker) recordHeartbeat(
-	beat *copyHeartbeat, history *protocol.NameManifest, phase copyPhase, now time.Time,
+func (t *nameCopyTracker) recordHeartbeat(
+	beat *nameCopyHeartbeat, history *protocol.NameManifest, phase nameCopyPhase, now time.Time,
 ) protocol.NameCopyCommand {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
 	holder := t.holders[beat.uuid]
 	if holder == nil {
-		holder = &copyHolder{uuid: beat.uuid}
+		holder = &nameCopyHolder{uuid: beat.uuid}
 	}
 	holder.caller, holder.isRemote, holder.report = beat.caller, beat.isRemote, beat.report
 	holder.recordProgress(history, now)
@@ -194,7 +196,7 @@ func (t *copyTracker) recordHeartbeat(
 	if !holder.isFollower {
 		previous = append(previous, holder)
 	}
-	candidates := slices.DeleteFunc(slices.Clone(previous), func(h *copyHolder) bool {
+	candidates := slices.DeleteFunc(slices.Clone(previous), func(h *nameCopyHolder) bool {
 		return !h.canFollow(phase) || !t.isInService(h.uuid)
 	})
 	t.followers = chooseFollowers(candidates, t.wanted)
@@ -205,7 +207,7 @@ func (t *copyTracker) recordHeartbeat(
 		}
 	}
 
-	if phase != copiesSettled {
+	if phase != nameCopiesSettled {
 		t.protectedAt = now
 	} else if holder.completeAt.After(t.protectedAt) {
 		t.protectedAt = holder.completeAt
@@ -214,7 +216,7 @@ func (t *copyTracker) recordHeartbeat(
 }
 
 // isFollowerAt reports whether a DataNode is a follower, and sends its heartbeats from addr.
-func (t *copyTracker) isFollowerAt(uuid string, addr netip.Addr) bool {
+func (t *nameCopyTracker) isFollowerAt(uuid string, addr netip.Addr) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	holder := t.holders[uuid]
@@ -222,9 +224,9 @@ func (t *copyTracker) isFollowerAt(uuid string, addr netip.Addr) bool {
 }
 
 // forgetDataNode drops a DataNode that the NameNode no longer knows.
-func (t *copyTracker) forgetDataNode(uuid string) {
+func (t *nameCopyTracker) forgetDataNode(uuid string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.holders, uuid)
-	t.followers = slices.DeleteFunc(t.followers, func(h *copyHolder) bool { return h.uuid == uuid })
+	t.followers = slices.DeleteFunc(t.followers, func(h *nameCopyHolder) bool { return h.uuid == uuid })
 }

@@ -13,8 +13,8 @@ import (
 
 var _ control.NameCopies = (*NameNode)(nil)
 
-// chooseNameCopyCommand returns what a DataNode is to do with its copy of the namespace. isActive is false
-// if the DataNode must treat this NameNode as a standby.
+// chooseNameCopyCommand returns what a DataNode is to do with its copy of the namespace. isActive
+// is false if the DataNode must treat this NameNode as a standby.
 func (n *NameNode) chooseNameCopyCommand(
 	ctx context.Context, req *control.HeartbeatRequest, isActive bool, now time.Time,
 ) protocol.NameCopyCommand {
@@ -22,46 +22,47 @@ func (n *NameNode) chooseNameCopyCommand(
 		return protocol.NameCopyCommand{} // it says nothing about the copy
 	}
 
-	phase := copiesSettled
+	phase := nameCopiesSettled
 	switch {
 	case !isActive || n.CheckServing() != nil:
-		phase = copiesFrozen
+		phase = nameCopiesFrozen
 	case n.safeMode.NeedsForceExit(), n.safeMode.IsStartupSafeMode() && n.restarted:
-		phase = copiesStarting
+		phase = nameCopiesStarting
 	case n.safeMode.IsStartupSafeMode():
-		phase = copiesFirstStart
+		phase = nameCopiesFirstStart
 	}
 
 	var history *protocol.NameManifest
 	if req.NameCopy.HasCopy {
 		history = n.describeHistory()
 	}
-	if history != nil && phase != copiesSettled {
+	if history != nil && phase != nameCopiesSettled {
 		if node := n.blocks.Node(req.UUID); node != nil {
-			n.safeMode.RecordCopy(ipcAddr(node), !history.Includes(req.NameCopy.Position))
+			n.safeMode.RecordNameCopy(ipcAddr(node), !history.Includes(req.NameCopy.Position))
 		}
 	}
 
-	beat := &copyHeartbeat{
+	beat := &nameCopyHeartbeat{
 		uuid:     req.UUID,
 		caller:   control.CallerAddr(ctx),
 		isRemote: control.IsCallerRemote(ctx),
 		report:   req.NameCopy,
 	}
-	return n.copies.recordHeartbeat(beat, history, phase, now)
+	return n.nameCopies.recordHeartbeat(beat, history, phase, now)
 }
 
-// copyDeletionHold is long enough for the followers, which poll once a second, to fetch an edit.
-const copyDeletionHold = 2 * time.Second
+// nameCopyDeletionHold is long enough for the followers, which poll once a second, to fetch an
+// edit.
+const nameCopyDeletionHold = 2 * time.Second
 
 // chooseDeletionHold returns how long a DataNode must keep the replicas of a deleted block. If they
 // went before a copy has the edit, a restore would bring back a file without its blocks. A follower
 // needs no hold, because it updates its own copy before it deletes.
 func (n *NameNode) chooseDeletionHold(ctx context.Context, uuid string) time.Duration {
-	if n.cfg.Durable.Copies == 0 || n.copies.isFollowerAt(uuid, control.CallerAddr(ctx)) {
+	if n.cfg.Durable.NameCopies == 0 || n.nameCopies.isFollowerAt(uuid, control.CallerAddr(ctx)) {
 		return 0
 	}
-	return copyDeletionHold
+	return nameCopyDeletionHold
 }
 
 // describeHistory returns the history of the edit log. It returns nil for a Raft peer, which may
@@ -73,26 +74,26 @@ func (n *NameNode) describeHistory() *protocol.NameManifest {
 	return nil
 }
 
-// maxCopyReads limits the followers' calls in progress. Each follower needs two. If the disk
+// maxNameCopyReads limits the followers' calls in progress. Each follower needs two. If the disk
 // hangs, their retries would otherwise pile up until they crowd out the heartbeats.
-const maxCopyReads = 32
+const maxNameCopyReads = 32
 
-// beginCopyRead admits a call that reads the name directory. Unless it fails, the caller must
-// release n.copyReads.
-func (n *NameNode) beginCopyRead(ctx context.Context, follower, method string) (*journal.Journal, error) {
+// beginNameCopyRead admits a call that reads the name directory. Unless it fails, the caller must
+// release n.nameCopyReads.
+func (n *NameNode) beginNameCopyRead(ctx context.Context, follower, method string) (*journal.Journal, error) {
 	local, isStandalone := n.journal.(*journal.Journal)
-	if !isStandalone || n.cfg.Durable.Copies == 0 {
+	if !isStandalone || n.cfg.Durable.NameCopies == 0 {
 		return nil, dfs.Errorf(dfs.Permission, "this NameNode offers no copies of its namespace, because %s is 0",
-			CopiesKey)
+			NameCopiesKey)
 	}
-	if !n.copies.isFollowerAt(follower, control.CallerAddr(ctx)) {
+	if !n.nameCopies.isFollowerAt(follower, control.CallerAddr(ctx)) {
 		if err := n.CheckSuperuser(control.Caller(ctx), method); err != nil {
 			return nil, err
 		}
 	}
 
-	if !n.copyReads.TryAcquire(1) {
-		return nil, dfs.Errorf(dfs.Retriable, "%d reads of the name directory are already in progress", maxCopyReads)
+	if !n.nameCopyReads.TryAcquire(1) {
+		return nil, dfs.Errorf(dfs.Retriable, "%d reads of the name directory are already in progress", maxNameCopyReads)
 	}
 	fairqueue.StepAside(ctx)
 	return local, nil
@@ -102,11 +103,11 @@ func (n *NameNode) beginCopyRead(ctx context.Context, follower, method string) (
 func (n *NameNode) ListNameCopies(
 	ctx context.Context, req *control.ListNameCopiesRequest,
 ) (*control.ListNameCopiesReply, error) {
-	local, err := n.beginCopyRead(ctx, req.Follower, "listNameCopies")
+	local, err := n.beginNameCopyRead(ctx, req.Follower, "listNameCopies")
 	if err != nil {
 		return nil, err
 	}
-	defer n.copyReads.Release(1)
+	defer n.nameCopyReads.Release(1)
 
 	described, err := local.DescribeFiles()
 	if err != nil {
@@ -119,11 +120,11 @@ func (n *NameNode) ListNameCopies(
 func (n *NameNode) ReadNameFile(
 	ctx context.Context, req *control.ReadNameFileRequest,
 ) (*control.ReadNameFileReply, error) {
-	local, err := n.beginCopyRead(ctx, req.Follower, "readNameFile")
+	local, err := n.beginNameCopyRead(ctx, req.Follower, "readNameFile")
 	if err != nil {
 		return nil, err
 	}
-	defer n.copyReads.Release(1)
+	defer n.nameCopyReads.Release(1)
 
 	data, err := local.ReadNameFile(ctx, &req.File)
 	if err != nil {

@@ -24,10 +24,10 @@ var offeredChoice = regexp.MustCompile(`(?m)^\s+--choice (\S+)`)
 
 func TestRecoverFromRestoresLostNameDir(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{
-		Datanodes:     1,
-		Dir:           t.TempDir(),
-		CopyNamespace: true,
-		Settings:      []string{"dfs.heartbeat.interval=100ms"},
+		Datanodes:      1,
+		Dir:            t.TempDir(),
+		KeepNameCopies: true,
+		Settings:       []string{"dfs.heartbeat.interval=100ms"},
 	})
 	w, err := c.Client().Create(t.Context(), "/file", client.CreateOptions{})
 	require.NoError(t, err)
@@ -47,7 +47,7 @@ func TestRecoverFromRestoresLostNameDir(t *testing.T) {
 
 	for _, from := range []string{dataNode, volume} {
 		require.Eventually(t, func() bool {
-			held := c.NameNode().NamespaceCopies().Held
+			held := c.NameNode().DescribeNameCopies().Held
 			return len(held) == 1 && held[0].AgeSeconds == 0
 		}, time.Minute, 10*time.Millisecond)
 		cluster := c.DataNode(0).DataNode().Cluster().ClusterID

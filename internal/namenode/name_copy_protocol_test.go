@@ -17,7 +17,7 @@ import (
 )
 
 func withCopies(wanted int) func(*Config) {
-	return func(cfg *Config) { cfg.Durable.Copies = wanted }
+	return func(cfg *Config) { cfg.Durable.NameCopies = wanted }
 }
 
 var withoutCopy = protocol.NameCopyReport{CanFollow: true}
@@ -124,10 +124,10 @@ func TestOnlyFollowersReadNameFiles(t *testing.T) {
 		require.Len(t, reply.Data, 8)
 
 		// Reads that hang on the disk make further ones fail instead of piling up.
-		require.True(t, tc.copyReads.TryAcquire(maxCopyReads))
+		require.True(t, tc.nameCopyReads.TryAcquire(maxNameCopyReads))
 		_, err = tc.ReadNameFile(ctx, read)
 		require.True(t, dfs.Is(err, dfs.Retriable), err)
-		tc.copyReads.Release(maxCopyReads)
+		tc.nameCopyReads.Release(maxNameCopyReads)
 
 		read.Follower = other.id.UUID
 		_, err = tc.ReadNameFile(ctx, read)
@@ -139,24 +139,24 @@ func TestOnlyFollowersReadNameFiles(t *testing.T) {
 
 func TestStatusDescribesCopies(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, tc *testCluster) {
-		describe := func() []string { return tc.ClusterStatus(ctx).Copies.DescribeHeld() }
+		describe := func() []string { return tc.ClusterStatus(ctx).NameCopies.DescribeHeld() }
 		require.Equal(t, []string{"the namespace has only one copy; no DataNode has a current one"}, describe())
 		require.Equal(t, health.OK, tc.ClusterStatus(ctx).Health)
 
 		report := tc.completeCopy(0)
 		tc.nodes[0].reportCopy(report)
-		report.SetAside = []protocol.SetAsideCopy{{TxID: 7, EditedAt: 60_000, SetAsideAt: 120_000}}
+		report.SetAside = []protocol.SetAsideNameCopy{{TxID: 7, EditedAt: 60_000, SetAsideAt: 120_000}}
 		tc.nodes[1].reportCopy(report)
 		require.Equal(t, []string{"namespace on 10.0.0.1:9867, 10.0.0.2:9867 (current)"}, describe())
 		require.Equal(t, []string{
 			"10.0.0.2:9867 keeps a namespace up to transaction 7 of 1970-01-01 00:01 UTC until 1970-01-08 00:02 UTC",
 			"these have edits that the NameNode lacks; after a rollback or restore, no action is needed",
 			"to give up the current namespace for one, stop the NameNode and run namenode recover --from 10.0.0.2:9867",
-		}, tc.ClusterStatus(ctx).Copies.DescribeSetAside())
+		}, tc.ClusterStatus(ctx).NameCopies.DescribeSetAside())
 
 		// The newest copy may be on any of them.
 		tc.nodes[0].reportCopy(report)
-		require.Regexp(t, "--from 10.0.0.1:9867,10.0.0.2:9867]$", tc.ClusterStatus(ctx).Copies.DescribeSetAside())
+		require.Regexp(t, "--from 10.0.0.1:9867,10.0.0.2:9867]$", tc.ClusterStatus(ctx).NameCopies.DescribeSetAside())
 
 		tc.mkdir("root", "/later", 0o755)
 		time.Sleep(2 * time.Second)
@@ -183,7 +183,7 @@ func TestLongLackOfCopyIsWarning(t *testing.T) {
 		fail(time.Second)
 		problems := tc.Problems(nil)
 		require.Len(t, problems, 1)
-		require.Equal(t, health.NameNodeNoCopy, problems[0].Code)
+		require.Equal(t, health.NameNodeNoNameCopy, problems[0].Code)
 		require.Equal(t, health.Warning, problems[0].Severity)
 		require.Contains(t, problems[0].Summary, "10.0.0.1:9867 reports: no space left")
 
@@ -209,7 +209,7 @@ func TestSecondNameDirectoryCountsAsCopy(t *testing.T) {
 		n, err := Start(ctx, cfg)
 		require.NoError(t, err)
 
-		onlyOne := n.NamespaceCopies().OnlyOne
+		onlyOne := n.DescribeNameCopies().OnlyOne
 		require.NoError(t, n.Close())
 		require.Equal(t, tt.onlyOne, onlyOne, tt)
 	}

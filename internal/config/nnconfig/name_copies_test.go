@@ -11,14 +11,14 @@ import (
 	"redoubt/internal/site"
 )
 
-func TestNamespaceCopiesDependOnKerberosAndHA(t *testing.T) {
-	const kerberos, two = "hadoop.security.authentication=kerberos", namenode.CopiesKey + "=2"
+func TestNameCopiesDependOnKerberosAndHA(t *testing.T) {
+	const kerberos, two = "hadoop.security.authentication=kerberos", namenode.NameCopiesKey + "=2"
 	for _, tt := range []struct {
 		settings []string
 		want     int
 	}{
 		{nil, 3},
-		{[]string{namenode.CopiesKey + "=0"}, 0},
+		{[]string{namenode.NameCopiesKey + "=0"}, 0},
 		{[]string{kerberos}, 0},
 		{[]string{kerberos, two}, 2},
 		{threeNameNodes, 0},
@@ -26,11 +26,11 @@ func TestNamespaceCopiesDependOnKerberosAndHA(t *testing.T) {
 		conf, err := config.Load(site.Sources{Set: tt.settings, LookupEnv: emptyEnvLookup}, config.NameNode)
 		require.NoError(t, err)
 		cfg, _ := nnconfig.ServerConfig(conf, log) // Kerberos lacks a keytab here
-		require.Equal(t, tt.want, cfg.NameNode.Durable.Copies, tt.settings)
+		require.Equal(t, tt.want, cfg.NameNode.Durable.NameCopies, tt.settings)
 	}
 
 	conf, err := loadThreeNameNodeConfig(two)
 	require.NoError(t, err)
 	_, err = nnconfig.ServerConfig(conf, log)
-	require.ErrorContains(t, err, namenode.CopiesKey+" cannot be combined with high availability")
+	require.ErrorContains(t, err, namenode.NameCopiesKey+" cannot be combined with high availability")
 }

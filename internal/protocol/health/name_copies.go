@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// Copies describes the copies of the namespace that DataNodes keep. A NameNode of release 0.7.0
+// NameCopies describes the copies of the namespace that DataNodes keep. A NameNode of release 0.7.0
 // sends the zero value.
-type Copies struct {
+type NameCopies struct {
 	Wanted int `json:"wanted"` // 0 if DataNodes are to keep none
 	// OnlyOne is set if the loss of one directory would lose the namespace: there is no second name
 	// directory, no other NameNode, and no current copy on a DataNode.
-	OnlyOne  bool           `json:"onlyOne"`
-	Held     []Copy         `json:"held"` // sorted by DataNode
-	SetAside []SetAsideCopy `json:"setAside"`
+	OnlyOne  bool               `json:"onlyOne"`
+	Held     []NameCopy         `json:"held"` // sorted by DataNode
+	SetAside []SetAsideNameCopy `json:"setAside"`
 }
 
-// The states of a Copy.
+// The states of a NameCopy.
 const (
-	CopyCurrent  = "current"  // it lacks at most the edits of the last few heartbeats
-	CopyBehind   = "behind"   // it lacks more
-	CopyDiverged = "diverged" // it has edits that the NameNode lacks, or cannot prove to have
-	CopyDown     = "down"     // its DataNode is down or dead
+	NameCopyCurrent  = "current"  // it lacks at most the edits of the last few heartbeats
+	NameCopyBehind   = "behind"   // it lacks more
+	NameCopyDiverged = "diverged" // it has edits that the NameNode lacks, or cannot prove to have
+	NameCopyDown     = "down"     // its DataNode is down or dead
 )
 
-// Copy is a DataNode's copy of the namespace, as of that DataNode's last heartbeat.
-type Copy struct {
+// NameCopy is a DataNode's copy of the namespace, as of that DataNode's last heartbeat.
+type NameCopy struct {
 	DataNode string `json:"dataNode"` // the IPC address, as "namenode recover --from" takes it
 	State    string `json:"state"`
 	TxID     int64  `json:"txid"` // the last transaction
@@ -36,10 +36,10 @@ type Copy struct {
 	AgeSeconds int64 `json:"ageSeconds"`
 }
 
-// SetAsideCopy is a copy that a DataNode no longer updates, because it has another history or is
-// unreadable.
-type SetAsideCopy struct {
-	DataNode string `json:"dataNode"` // as in Copy
+// SetAsideNameCopy is a copy that a DataNode no longer updates, because it has another history or
+// is unreadable.
+type SetAsideNameCopy struct {
+	DataNode string `json:"dataNode"` // as in NameCopy
 	TxID     int64  `json:"txid"`     // 0 if the copy is unreadable
 	Bytes    int64  `json:"bytes"`
 	EditedAt int64  `json:"editedAt"` // of the last transaction, in Unix ms, or 0 if unknown
@@ -53,7 +53,7 @@ const maxDescribedSetAside = 10
 
 // DescribeHeld returns a phrase that says who has a copy and how old it is, and another if the
 // namespace has only one copy. It returns nothing if neither applies.
-func (c *Copies) DescribeHeld() (phrases []string) {
+func (c *NameCopies) DescribeHeld() (phrases []string) {
 	switch {
 	case c.OnlyOne && c.Wanted == 0:
 		phrases = append(phrases, "the namespace has only one copy; copies on DataNodes are off")
@@ -78,10 +78,10 @@ func (c *Copies) DescribeHeld() (phrases []string) {
 	return phrases
 }
 
-func (c *Copy) describeAge() string {
+func (c *NameCopy) describeAge() string {
 	age := fmt.Sprintf("at most %v old", time.Duration(c.AgeSeconds)*time.Second)
 	switch {
-	case c.State == CopyDiverged:
+	case c.State == NameCopyDiverged:
 		return fmt.Sprintf("another history, up to transaction %d", c.TxID)
 	case c.AgeSeconds < 0:
 		age = fmt.Sprintf("up to transaction %d", c.TxID)
@@ -89,7 +89,7 @@ func (c *Copy) describeAge() string {
 		age = "current"
 	}
 
-	if c.State == CopyDown {
+	if c.State == NameCopyDown {
 		return "down; " + age
 	}
 	return age
@@ -97,7 +97,7 @@ func (c *Copy) describeAge() string {
 
 // DescribeSetAside returns a phrase for each of the first copies that are set aside, and two that
 // say why they exist and how to restore them.
-func (c *Copies) DescribeSetAside() (phrases []string) {
+func (c *NameCopies) DescribeSetAside() (phrases []string) {
 	formatTime := func(millis int64) string { return time.UnixMilli(millis).UTC().Format("2006-01-02 15:04 MST") }
 	for i, aside := range c.SetAside {
 		if i == maxDescribedSetAside {

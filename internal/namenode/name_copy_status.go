@@ -22,25 +22,29 @@ func ipcAddr(node *dfs.DataNodeInfo) string {
 }
 
 // snapshot returns the holders by UUID, and the last time at which a copy was complete.
-func (t *copyTracker) snapshot() (holders map[string]copyHolder, protectedAt time.Time) {
+func (t *nameCopyTracker) snapshot() (holders map[string]nameCopyHolder, protectedAt time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	holders = make(map[string]copyHolder, len(t.holders))
+	holders = make(map[string]nameCopyHolder, len(t.holders))
 	for uuid, holder := range t.holders {
 		holders[uuid] = *holder
 	}
 	return holders, t.protectedAt
 }
 
-// NamespaceCopies says which DataNodes have a copy of the namespace, and how old each is.
-func (n *NameNode) NamespaceCopies() health.Copies {
-	return n.describeCopies(n.blocks.NodeStates(n.now()))
+// DescribeNameCopies says which DataNodes have a copy of the namespace, and how old each is.
+func (n *NameNode) DescribeNameCopies() health.NameCopies {
+	return n.describeNameCopies(n.blocks.NodeStates(n.now()))
 }
 
-func (n *NameNode) describeCopies(nodes []blockmanager.NodeState) health.Copies {
-	copies := health.Copies{Wanted: n.copies.wanted, Held: []health.Copy{}, SetAside: []health.SetAsideCopy{}}
-	holders, _ := n.copies.snapshot()
+func (n *NameNode) describeNameCopies(nodes []blockmanager.NodeState) health.NameCopies {
+	copies := health.NameCopies{
+		Wanted:   n.nameCopies.wanted,
+		Held:     []health.NameCopy{},
+		SetAside: []health.SetAsideNameCopy{},
+	}
+	holders, _ := n.nameCopies.snapshot()
 	history, now := n.describeHistory(), n.now()
 
 	for _, node := range nodes {
@@ -50,7 +54,7 @@ func (n *NameNode) describeCopies(nodes []blockmanager.NodeState) health.Copies 
 		}
 
 		for _, aside := range holder.report.SetAside {
-			copies.SetAside = append(copies.SetAside, health.SetAsideCopy{
+			copies.SetAside = append(copies.SetAside, health.SetAsideNameCopy{
 				DataNode:  ipcAddr(node.Info),
 				TxID:      int64(aside.TxID),
 				Bytes:     aside.Bytes,
@@ -63,7 +67,12 @@ func (n *NameNode) describeCopies(nodes []blockmanager.NodeState) health.Copies 
 		}
 
 		txid := holder.report.Position.TxID
-		held := health.Copy{DataNode: ipcAddr(node.Info), State: health.CopyCurrent, TxID: int64(txid), AgeSeconds: -1}
+		held := health.NameCopy{
+			DataNode:   ipcAddr(node.Info),
+			State:      health.NameCopyCurrent,
+			TxID:       int64(txid),
+			AgeSeconds: -1,
+		}
 		if holder.isContinued && txid == history.TxID {
 			held.AgeSeconds = 0
 		} else if !holder.completeAt.IsZero() {
@@ -72,16 +81,16 @@ func (n *NameNode) describeCopies(nodes []blockmanager.NodeState) health.Copies 
 
 		switch {
 		case node.Dead || node.Down:
-			held.State = health.CopyDown
+			held.State = health.NameCopyDown
 		case !holder.isContinued:
-			held.State = health.CopyDiverged
-		case held.AgeSeconds != 0 && now.Sub(holder.completeAt) > n.copies.maxLag:
-			held.State = health.CopyBehind
+			held.State = health.NameCopyDiverged
+		case held.AgeSeconds != 0 && now.Sub(holder.completeAt) > n.nameCopies.maxLag:
+			held.State = health.NameCopyBehind
 		}
 		copies.Held = append(copies.Held, held)
 	}
 
-	isCurrent := func(held health.Copy) bool { return held.State == health.CopyCurrent }
+	isCurrent := func(held health.NameCopy) bool { return held.State == health.NameCopyCurrent }
 	copies.OnlyOne = n.IsStandalone() && !n.hasSecondNameDir() && !slices.ContainsFunc(copies.Held, isCurrent)
 	return copies
 }
@@ -102,12 +111,12 @@ func (n *NameNode) hasSecondNameDir() bool {
 	return countWorking(n.cfg.NameDirs) > 1 && (len(editsDirs) == 0 || countWorking(editsDirs) > 1)
 }
 
-// addCopyProblem adds a warning if DataNodes should keep a copy of the namespace, but have not for
-// some time.
-func (n *NameNode) addCopyProblem(list *health.Problems, nodes []blockmanager.NodeState) {
-	holders, protectedAt := n.copies.snapshot()
+// addNameCopyProblem adds a warning if DataNodes should keep a copy of the namespace, but have not
+// for some time.
+func (n *NameNode) addNameCopyProblem(list *health.Problems, nodes []blockmanager.NodeState) {
+	holders, protectedAt := n.nameCopies.snapshot()
 	unprotected := n.now().Sub(protectedAt)
-	if n.copies.wanted == 0 || unprotected < n.cfg.Durable.MaxTimeWithoutCopy {
+	if n.nameCopies.wanted == 0 || unprotected < n.cfg.Durable.MaxTimeWithoutNameCopy {
 		return
 	}
 
@@ -126,6 +135,6 @@ func (n *NameNode) addCopyProblem(list *health.Problems, nodes []blockmanager.No
 	if len(failures) > 0 {
 		remedy = "Fix the cause, such as a full volume. The DataNodes try again every minute. "
 	}
-	list.Add(health.NameNodeNoCopy, health.Warning, summary,
-		remedy+"To do without copies, set "+CopiesKey+" to 0, and restart the NameNode.")
+	list.Add(health.NameNodeNoNameCopy, health.Warning, summary,
+		remedy+"To do without copies, set "+NameCopiesKey+" to 0, and restart the NameNode.")
 }

@@ -52,9 +52,9 @@ type copyChoice struct {
 	copies []foundCopy
 }
 
-// RestoreCopy lists the copies of the namespace in places, each a DataNode's IPC address or a
+// RestoreNameCopy lists the copies of the namespace in places, each a DataNode's IPC address or a
 // directory. It restores the copy whose ID is choiceID, or prompts for one.
-func (t offlineTool) RestoreCopy(
+func (t offlineTool) RestoreNameCopy(
 	ctx context.Context, conf *config.Conf, cfg namenode.Config, places []string, choiceID string, in io.Reader,
 ) error {
 	if cfg.Group != nil {
