@@ -3,7 +3,6 @@
 package keys
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -16,6 +15,7 @@ import (
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config"
+	"redoubt/internal/prompt"
 	"redoubt/internal/security/kms"
 )
 
@@ -220,8 +220,8 @@ func (kc *keyCommand) deleteKey(ctx context.Context) error {
 	if !kc.force {
 		fmt.Fprintf(kc.Stderr, "You are about to DELETE all versions of key %s from KeyProvider %s. "+
 			"Continue? (Y or N) ", kc.key.Name, kc.server)
-		line, _ := bufio.NewReader(kc.Stdin).ReadString('\n') // end of input counts as the answer "no"
-		if reply := strings.ToLower(strings.TrimSpace(line)); reply != "y" && reply != "yes" {
+		answer, _ := prompt.ReadAnswer(ctx, kc.Stdin) // no answer counts as "no"
+		if answer = strings.ToLower(answer); answer != "y" && answer != "yes" {
 			return errors.New(kc.key.Name + " has not been deleted.")
 		}
 	}

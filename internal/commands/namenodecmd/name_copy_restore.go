@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/namecopy"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/prompt"
 	"redoubt/internal/protocol"
 	"redoubt/internal/shellquote"
 	"redoubt/internal/wire/control"
@@ -77,7 +78,13 @@ func (t offlineTool) RestoreNameCopy(
 	t.printCopyChoices(choices, cfg.NameDirs, existing, isIntact)
 
 	if choiceID == "" {
-		choiceID = journal.PromptForChoice(in, t.Out)
+		var ids []string
+		for _, choice := range choices {
+			ids = append(ids, choice.id)
+		}
+		if choiceID, err = prompt.Choose(ctx, in, t.Out, ids, ids[0]); err != nil {
+			return err
+		}
 	}
 	if choiceID == "" {
 		var holders []string

@@ -99,6 +99,8 @@ func reportErrorAndGetExitCode(a *program.App, name string, err error) int {
 		return program.ExitOK
 	case errors.Is(err, journal.ErrNothingChosen): // this error has already been reported
 		return program.ExitFailed
+	case errors.Is(err, context.Canceled) && errors.Unwrap(err) == nil: // one that wraps it says more
+		return a.ReportFailure(name, errors.New("interrupted"), program.ExitFailed)
 	case dfs.Is(err, dfs.IllegalArgument):
 		return a.ReportFailure(name, err, program.ExitUsage)
 	}

@@ -1,7 +1,6 @@
 package namenodecmd
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -19,6 +18,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/prompt"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/shellquote"
 	"redoubt/vfs"
@@ -30,10 +30,6 @@ import (
 
 // bootstrapTimeout is how long bootstrapStandby waits for an active NameNode.
 const bootstrapTimeout = time.Minute
-
-// maxFormatPrompts limits how often "namenode format" asks for confirmation, since piped input may
-// be endless.
-const maxFormatPrompts = 10
 
 // offlineTool runs the commands that work on a stopped NameNode's directories, such as format.
 type offlineTool struct {
@@ -187,21 +183,22 @@ func (t offlineTool) WarnOfLocalBlocks(fs vfs.FS, volumes []string) {
 
 // ConfirmReformat asks the user whether to erase the name directories. It uses Hadoop's prompt,
 // which scripts expect. It returns false if the directories are empty or input ends.
-func (t offlineTool) ConfirmReformat(cfg *namenode.Config, in io.Reader) (bool, error) {
+func (t offlineTool) ConfirmReformat(ctx context.Context, cfg *namenode.Config, in io.Reader) (bool, error) {
 	empty, err := journal.NeedsFormat(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
 	if empty || err != nil {
 		return false, err
 	}
 
-	answers := bufio.NewScanner(in)
-	for range maxFormatPrompts {
+	for range prompt.MaxAttempts {
 		fmt.Fprintf(t.Out, "Re-format filesystem in Storage Directory %s ? "+
 			"All files of the cluster are lost then. (Y or N) ", strings.Join(cfg.NameDirs, ", "))
-		if !answers.Scan() {
+		answer, err := prompt.ReadAnswer(ctx, in)
+		if err != nil {
 			fmt.Fprintln(t.Out)
-			return false, answers.Err()
+			return false, ctx.Err()
 		}
-		switch answer := strings.ToLower(strings.TrimSpace(answers.Text())); answer {
+
+		switch answer = strings.ToLower(answer); answer {
 		case "y", "yes":
 			return true, nil
 		case "n", "no":
@@ -384,21 +381,21 @@ func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice st
 	if cfg.Group == nil {
 		repairer.Advice = "A copy may have edits that these directories lack or cannot read. " + t.formatRestoreAdvice("")
 		repairer.AdvisesAlways = true
-		return journal.RunRecoveryTool(repairer, choice, in, t.Out)
+		return journal.RunRecoveryTool(ctx, repairer, choice, in, t.Out)
 	}
 
 	repairer.Advice = t.formatStandbyAdvice() +
 		"\nThat loses nothing. Repair the files here only if the other NameNodes are lost."
 	if choice != leaveGroupChoice && choice != rollbackAloneChoice {
-		if err := journal.RunRecoveryTool(repairer, choice, in, t.Out); err != nil || choice != "" {
+		if err := journal.RunRecoveryTool(ctx, repairer, choice, in, t.Out); err != nil || choice != "" {
 			return err
 		}
 
 		fmt.Fprintf(t.Out, leaveGroupPrompt+"Type %[1]s to do that now (empty: cancel) ", leaveGroupChoice)
-		line, err := bufio.NewReader(in).ReadString('\n')
-		if strings.TrimSpace(line) != leaveGroupChoice || err != nil && err != io.EOF {
+		answer, _ := prompt.ReadAnswer(ctx, in) // no answer cancels
+		if answer != leaveGroupChoice {
 			fmt.Fprintln(t.Out, "Nothing was changed.")
-			return nil
+			return ctx.Err()
 		}
 		choice = leaveGroupChoice
 	}

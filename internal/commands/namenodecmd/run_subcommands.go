@@ -59,10 +59,13 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 		err = rejectNonRedoubtNameDirs(&cfg)
 	}
 	if err == nil && !*force && !*nonInteractive {
-		*force, err = newOfflineTool(a, a.Stderr).ConfirmReformat(&cfg, a.Stdin)
+		*force, err = newOfflineTool(a, a.Stderr).ConfirmReformat(ctx, &cfg, a.Stdin)
 		if *force {
 			err = nnconfig.CheckFormatAllowed(conf, true)
 		}
+	}
+	if ctx.Err() != nil {
+		return reportErrorAndGetExitCode(a, "format", ctx.Err())
 	}
 	if err != nil {
 		return a.ReportFailure("format", err, program.ExitFailed)

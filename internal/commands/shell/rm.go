@@ -1,12 +1,12 @@
 package shell
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"strings"
 
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/prompt"
 )
 
 var rmCommand = &command{
@@ -99,13 +99,12 @@ func (sh *shell) confirmDelete(ctx context.Context, item *pathItem) (bool, error
 
 	fmt.Fprintf(sh.out, "Proceed deleting %d files? (Y or N) ", sum.Files)
 	_ = sh.out.Flush()
-	line, err := bufio.NewReader(sh.Stdin).ReadString('\n')
-	if err != nil && line == "" {
-		line = "n"
+	answer, _ := prompt.ReadAnswer(ctx, sh.Stdin) // no answer counts as "no"
+	if err := ctx.Err(); err != nil {
+		return false, err
 	}
 
-	line = strings.ToLower(strings.TrimSpace(line))
-	if line == "y" || line == "yes" {
+	if answer = strings.ToLower(answer); answer == "y" || answer == "yes" {
 		return true, nil
 	}
 	fmt.Fprintf(sh.out, "Delete aborted at user request.\n")

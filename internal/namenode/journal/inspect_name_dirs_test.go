@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"context"
 	"io"
 	"strings"
 	"syscall"
@@ -117,7 +118,7 @@ func newFSFailingReads(disk vfs.FS, name string, from int64, err error) vfs.FS {
 
 func runRecoveryTool(fs vfs.FS, dirs ...string) (output string, err error) {
 	var out strings.Builder
-	err = RunRecoveryTool(Repairer{FS: fs, Names: dirs}, "", strings.NewReader(""), &out)
+	err = RunRecoveryTool(context.Background(), Repairer{FS: fs, Names: dirs}, "", strings.NewReader(""), &out)
 	return out.String(), err
 }
 

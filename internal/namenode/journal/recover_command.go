@@ -1,17 +1,17 @@
 package journal
 
 import (
-	"bufio"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	iofs "io/fs"
 	"slices"
-	"strings"
 
 	"redoubt/dfs"
 	"redoubt/fsimage"
+	"redoubt/internal/prompt"
 	"redoubt/vfs"
 )
 
@@ -38,7 +38,7 @@ type Repairer struct {
 
 // RunRecoveryTool prints a diagnosis of the name directories. If they need repair, it applies the
 // repair whose ID is choice, or prompts for one. An unknown ID yields a dfs.IllegalArgument error.
-func RunRecoveryTool(repairer Repairer, choice string, in io.Reader, out io.Writer) error {
+func RunRecoveryTool(ctx context.Context, repairer Repairer, choice string, in io.Reader, out io.Writer) error {
 	report, err := Inspect(repairer.FS, repairer.Names, repairer.Edits...)
 	if err != nil {
 		return err
@@ -63,11 +63,15 @@ func RunRecoveryTool(repairer Repairer, choice string, in io.Reader, out io.Writ
 
 	printChoices(out, report)
 	if choice == "" {
-		choice = PromptForChoice(in, out)
-		if choice == "" {
-			fmt.Fprintln(out, "Nothing was changed.")
-			return ErrNothingChosen
+		var ids []string
+		for _, c := range report.Choices {
+			ids = append(ids, c.ID)
 		}
+		choice, err = prompt.Choose(ctx, in, out, ids, "")
+	}
+	if choice == "" {
+		fmt.Fprintln(out, "Nothing was changed.")
+		return cmp.Or(err, ErrNothingChosen)
 	}
 
 	if err := repairer.Recover(choice); err != nil {
@@ -76,19 +80,6 @@ func RunRecoveryTool(repairer Repairer, choice string, in io.Reader, out io.Writ
 	fmt.Fprintf(out, "%s: done. The quarantined files are still in the directories. "+
 		"Start the NameNode.\n", choice)
 	return nil
-}
-
-// PromptForChoice asks which of the printed choices to apply. It returns "" if the user wants none.
-func PromptForChoice(in io.Reader, out io.Writer) string {
-	fmt.Fprint(out, "\nWhich one? (empty: none) ")
-	line, err := bufio.NewReader(in).ReadString('\n')
-	if err != nil {
-		fmt.Fprintln(out) // no terminal has echoed the end of the line
-	}
-	if err != nil && err != io.EOF {
-		return ""
-	}
-	return strings.TrimSpace(line)
 }
 
 // explainLackOfRepair says what to do about directories for which there is no repair.
