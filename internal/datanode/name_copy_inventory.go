@@ -133,7 +133,7 @@ func (f *follower) retireCopyOnCommand(command receivedCommand) {
 	var err error
 	switch command.Action {
 	case protocol.NameCopySetAside:
-		err = f.setAside(newest, "it has edits that the NameNode lacks")
+		err = f.setAside(newest, "the NameNode does not continue it")
 	case protocol.NameCopyDelete:
 		err = f.remove(newest, "other DataNodes keep the copies")
 	}
@@ -178,7 +178,7 @@ func (f *follower) removeDuplicates() {
 		case c.described == nil, current.described.Continues(c.described):
 			f.handleCleanupError(c, f.remove(c, current.id()+" has all of its edits"))
 		default:
-			f.handleCleanupError(c, f.setAside(c, "it has edits that "+current.id()+" lacks"))
+			f.handleCleanupError(c, f.setAside(c, current.id()+" does not continue it"))
 		}
 	}
 }

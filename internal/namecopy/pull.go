@@ -17,8 +17,8 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// ErrOtherHistory means that a source lacks edits that the copy has, or is of another cluster.
-var ErrOtherHistory = errors.New("the copy of the namespace has edits that its source lacks")
+// ErrOtherHistory means that a source is not known to have all edits of the copy.
+var ErrOtherHistory = errors.New("the source does not continue the copy of the namespace")
 
 // errGap means that a source has purged the segment with which a copy would continue.
 var errGap = errors.New("the edit log has a gap")
@@ -516,6 +516,14 @@ func copyBatches(
 		return dfs.Errorf(dfs.Corrupt, "%s ends with transaction %d instead of %d", listed.Name, got, want)
 	}
 	return nil
+}
+
+// OpenSegment returns a reader of a segment that src has listed in from. It needs no Close.
+func OpenSegment(
+	ctx context.Context, src Source, from *protocol.NameManifest, listed protocol.NameFile,
+) (*editlog.Reader, error) {
+	p := &pull{ctx: ctx, src: src, from: from}
+	return openSegment(p.openSourceFile(listed), from, listed)
 }
 
 // sourceFile reads a file of a pull's source.

@@ -101,8 +101,9 @@ func TestOlderNameNodeKeepsAndNamesNewerCopy(t *testing.T) {
 		require.Regexp(t, `have no further edits.*forceExit`, tc.SafeModeText())
 
 		require.Equal(t, protocol.NameCopyKeep, witness.reportCopy(newer))
-		require.Regexp(t, `stop the NameNode, and run namenode recover --from 10\.0\.0\.1:9867 .*forceExit`,
+		require.Regexp(t, `does not continue\..*forceExit.*run namenode recover --from 10\.0\.0\.1:9867 `,
 			tc.SafeModeText())
+		require.NotContains(t, tc.SafeModeText(), "newer", "a heartbeat does not show which history has more")
 	}, withCopies(3))
 }
 
@@ -150,13 +151,19 @@ func TestStatusDescribesCopies(t *testing.T) {
 		require.Equal(t, []string{"namespace on 10.0.0.1:9867, 10.0.0.2:9867 (current)"}, describe())
 		require.Equal(t, []string{
 			"10.0.0.2:9867 keeps a namespace up to transaction 7 of 1970-01-01 00:01 UTC until 1970-01-08 00:02 UTC",
-			"these have edits that the NameNode lacks; after a rollback or restore, no action is needed",
-			"to give up the current namespace for one, stop the NameNode and run namenode recover --from 10.0.0.2:9867",
-		}, tc.ClusterStatus(ctx).NameCopies.DescribeSetAside())
+			"no action is needed unless files are missing; to see what these would gain and lose, " +
+				"stop the NameNode and run namenode recover --from 10.0.0.2:9867 with its settings",
+		}, tc.ClusterStatus(ctx).NameCopies.DescribeSetAside(false))
 
 		// The newest copy may be on any of them.
 		tc.nodes[0].reportCopy(report)
-		require.Regexp(t, "--from 10.0.0.1:9867,10.0.0.2:9867]$", tc.ClusterStatus(ctx).NameCopies.DescribeSetAside())
+		copies := tc.ClusterStatus(ctx).NameCopies
+		require.Regexp(t, "--from 10.0.0.1:9867,10.0.0.2:9867 ", copies.DescribeSetAside(false))
+
+		// The command refuses to run with high availability, and cannot use an unreadable copy.
+		require.NotRegexp(t, "--from", copies.DescribeSetAside(true))
+		copies.SetAside[0].TxID, copies.SetAside[1].TxID = 0, 0
+		require.NotRegexp(t, "--from", copies.DescribeSetAside(false))
 
 		tc.mkdir("root", "/later", 0o755)
 		time.Sleep(2 * time.Second)

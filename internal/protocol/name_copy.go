@@ -125,7 +125,7 @@ const (
 	NameCopyKeep NameCopyAction = 0
 	// NameCopyFollow makes the DataNode create a copy if it has none, and keep it current.
 	NameCopyFollow NameCopyAction = 1
-	// NameCopySetAside retires a copy that has edits which the NameNode lacks.
+	// NameCopySetAside retires a copy that the NameNode does not continue.
 	NameCopySetAside NameCopyAction = 2
 	// NameCopyDelete removes a copy that is not needed, and all of whose edits the NameNode has.
 	NameCopyDelete NameCopyAction = 3

@@ -60,6 +60,6 @@ func (a *adminSession) printSafeModeReason(ctx context.Context, nodes []string) 
 			fmt.Fprintf(a.Stderr, "safemode: %s\n", warning)
 		}
 		fmt.Fprintln(a.Stderr, "safemode: fs status shows how to fix this; "+
-			"forceExit leaves safe mode anyway, and gives up the newer changes")
+			"forceExit leaves safe mode anyway, and gives up the changes that its edit log lacks")
 	}
 }

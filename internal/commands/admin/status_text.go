@@ -53,7 +53,7 @@ func printStatus(w io.Writer, status *health.Status) {
 			formatCount(namespace.Directories, "directory", "directories")+", "+
 			formatCount(namespace.Blocks, "block", "blocks"))
 		printRows(w, "Copies:", status.NameCopies.DescribeHeld())
-		printRows(w, "Set aside:", status.NameCopies.DescribeSetAside())
+		printRows(w, "Set aside:", status.NameCopies.DescribeSetAside(len(status.NameNodes) > 1))
 		printRow(w, "Versions:", formatVersions(status))
 		printRow(w, "Repair:", formatRepair(&status.Repair))
 	}

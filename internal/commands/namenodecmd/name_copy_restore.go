@@ -1,7 +1,6 @@
 package namenodecmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +21,6 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/prompt"
 	"redoubt/internal/protocol"
-	"redoubt/internal/shellquote"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
@@ -40,6 +38,16 @@ const (
 	waitNoticeDelay = 2 * time.Second
 )
 
+const nameDirKey = "dfs.namenode.name.dir"
+
+// These are added to the errors that they may explain.
+const (
+	addressAdvice = "Give the DataNode's IPC address, which its log shows as rpc= (dfs.datanode.ipc.address, port " +
+		config.DefaultDataRPCPort + " by default), and not its data port. On its own machine, you can give " +
+		"its data directory instead."
+	corruptCopyAdvice = `If the only copy is corrupt, see "If the only copy is corrupt" in docs/guides/operations.md`
+)
+
 // foundCopy is one copy of the namespace.
 type foundCopy struct {
 	*protocol.NameManifest
@@ -51,6 +59,13 @@ type foundCopy struct {
 type copyChoice struct {
 	id     string
 	copies []foundCopy
+}
+
+func (c copyChoice) history() *protocol.NameManifest { return c.copies[0].NameManifest }
+
+// isSetAside reports whether a NameNode has gone on without this state.
+func (c copyChoice) isSetAside() bool {
+	return slices.ContainsFunc(c.copies, func(found foundCopy) bool { return found.SetAsideAt != 0 })
 }
 
 // RestoreNameCopy lists the copies of the namespace in places, each a DataNode's IPC address or a
@@ -71,37 +86,35 @@ func (t offlineTool) RestoreNameCopy(
 	}
 
 	repairer := journal.Repairer{FS: cfg.FS, Names: cfg.NameDirs, Edits: cfg.Durable.EditsDirs}
-	existing := repairer.DescribeHistory()
-	report, err := journal.Inspect(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs...)
-	isIntact := err == nil && report.Recoverable && existing != nil
-	sortCopyChoices(choices, existing, isIntact)
-	t.printCopyChoices(choices, cfg.NameDirs, existing, isIntact)
+	offer := newRestoreOffer(ctx, repairer, choices)
+	offer.print(t, !conf.IsSet(nameDirKey))
 
+	ids, advised := offer.listChoiceIDs(), offer.findAdvisedID()
 	if choiceID == "" {
-		var ids []string
-		for _, choice := range choices {
-			ids = append(ids, choice.id)
-		}
-		if choiceID, err = prompt.Choose(ctx, in, t.Out, ids, ids[0]); err != nil {
+		if choiceID, err = prompt.Choose(ctx, in, t.Out, ids, advised); err != nil {
 			return err
 		}
 	}
 	if choiceID == "" {
-		var holders []string
-		for _, found := range choices[0].copies {
-			holders = append(holders, found.place)
+		fmt.Fprintln(t.Out, "Nothing was changed.")
+		if advised != "" {
+			fmt.Fprintln(t.Out, "To restore the first copy, run:", t.formatRestoreCommand(offer.choices[0]))
 		}
-		fmt.Fprintf(t.Out, "Nothing was changed. To restore the first copy, run: %s --from %s --choice %s\n",
-			t.formatCommand("recover"), shellquote.Quote(strings.Join(slices.Compact(holders), ",")), choices[0].id)
 		return journal.ErrNothingChosen
 	}
 
-	i := slices.IndexFunc(choices, func(c copyChoice) bool { return c.id == choiceID })
+	i := slices.Index(ids, choiceID)
 	if i < 0 {
-		return dfs.Errorf(dfs.IllegalArgument, "%q is not one of the choices above, so nothing was changed. "+
-			"A copy's name changes with each edit: stop the NameNode first", choiceID)
+		return dfs.Errorf(dfs.IllegalArgument, "%q is not one of the names after --choice above, so nothing was "+
+			"changed. A copy gets a new name with each transaction, so list the copies after the NameNode has "+
+			"stopped", choiceID)
 	}
-	return t.restoreChoice(ctx, cfg, repairer, choices[i])
+	if err := t.restoreChoice(ctx, cfg, repairer, offer.choices[i]); err != nil {
+		return err
+	}
+
+	t.adviseAfterRestore(offer.hasOtherHistory(offer.choices[i]))
+	return nil
 }
 
 // copyFinder collects the copies on DataNodes and in directories.
@@ -159,6 +172,11 @@ func (f *copyFinder) listChoices(ctx context.Context, places []string, out io.Wr
 			"keep one, so name all DataNodes, separated by commas. For the disks of a RAID-5 array, name "+
 			"their running DataNode", strings.Join(withoutCopy, ", ")))
 	}
+	// A DataNode reports its problems only as text.
+	namesManifest := func(problem error) bool { return strings.Contains(problem.Error(), namecopy.ManifestName) }
+	if len(choices) == 0 && slices.ContainsFunc(problems, namesManifest) {
+		problems = append(problems, errors.New(corruptCopyAdvice))
+	}
 	if len(choices) == 0 {
 		return nil, fmt.Errorf("found nothing to restore, so nothing was changed:\n%w", errors.Join(problems...))
 	}
@@ -174,7 +192,7 @@ type copyListing struct {
 	err    error
 }
 
-var errNoResponse = errors.New("it does not respond, so any copy there is not offered")
+var errNoResponse = errors.New("it does not respond, so any copy there is not offered.\n" + addressAdvice)
 
 // awaitListings lists all places at once, and returns the results in the same order.
 func awaitListings(
@@ -211,7 +229,7 @@ func awaitListings(
 		case <-notice:
 			for i, place := range places {
 				if errors.Is(listings[i].err, errNoResponse) {
-					fmt.Fprintf(out, "Waiting for %s\n", place)
+					fmt.Fprintf(out, "Waiting for %s. %s\n", place, addressAdvice)
 				}
 			}
 		case <-stragglersDue:
@@ -307,98 +325,8 @@ func adviseOnDataNodeError(err error) string {
 		return "Only the DataNode's superuser may read a copy. Set HADOOP_USER_NAME to the user who runs the " +
 			"DataNode or, with Kerberos, log in as that user."
 	}
-	return "Give the DataNode's IPC address (dfs.datanode.ipc.address, port " + config.DefaultDataRPCPort +
-		" by default). If the DataNode has exited, start it again: it serves its copy while it waits for a " +
+	return addressAdvice + " If the DataNode has exited, start it again: it serves its copy while it waits for a " +
 		"NameNode. DataNodes of release 0.7.0 and of Hadoop keep no copy."
-}
-
-// sortCopyChoices puts the copies first that have edits which the name directories lack or cannot
-// read. Within both groups, the latest edit comes first.
-func sortCopyChoices(choices []copyChoice, existing *protocol.NameManifest, isIntact bool) {
-	rank := func(c foundCopy) int {
-		if isIntact && existing.Continues(c.NameManifest) {
-			return 1
-		}
-		return 0
-	}
-
-	// A copy is at least as recent as each copy that it continues, even if the clock has gone back.
-	editedAt := make(map[string]int64)
-	for _, choice := range choices {
-		for _, other := range choices {
-			if choice.copies[0].Continues(other.copies[0].NameManifest) {
-				editedAt[choice.id] = max(editedAt[choice.id], other.copies[0].EditedAt)
-			}
-		}
-	}
-
-	slices.SortStableFunc(choices, func(a, b copyChoice) int {
-		return cmp.Or(
-			cmp.Compare(rank(a.copies[0]), rank(b.copies[0])),
-			cmp.Compare(editedAt[b.id], editedAt[a.id]),
-			cmp.Compare(b.copies[0].TxID, a.copies[0].TxID),
-		)
-	})
-}
-
-// printCopyChoices describes the name directories, whose history is existing, and the choices.
-func (t offlineTool) printCopyChoices(
-	choices []copyChoice, nameDirs []string, existing *protocol.NameManifest, isIntact bool,
-) {
-	state := "no namespace"
-	if existing != nil {
-		state = fmt.Sprintf("cluster %s up to transaction %d", existing.Cluster.ClusterID, existing.TxID)
-		if !isIntact {
-			state += ", but the NameNode cannot start on it"
-		}
-	}
-	fmt.Fprintf(t.Out, "%s: %s\n", strings.Join(nameDirs, ", "), state)
-
-	for _, choice := range choices {
-		first := choice.copies[0]
-		var places []string
-		for _, found := range choice.copies {
-			if found.SetAsideAt != 0 {
-				found.place += " (set aside at " + formatMillis(found.SetAsideAt) + ")"
-			}
-			places = append(places, found.place)
-		}
-
-		fmt.Fprintf(t.Out, "\n  --choice %s\n", choice.id)
-		fmt.Fprintf(t.Out, "    restore cluster %s up to transaction %d, logged at %s\n",
-			first.Cluster.ClusterID, first.TxID, formatMillis(first.EditedAt))
-		fmt.Fprintf(t.Out, "    from: %s\n", strings.Join(places, ", "))
-		fmt.Fprintf(t.Out, "    loses: %s\n", describeRestoreLoss(first.NameManifest, existing, isIntact))
-		if first.SetAsideAt != 0 {
-			fmt.Fprintln(t.Out, "    caution: blocks that the cluster has deleted since then stay lost. "+
-				"The rollback of an upgrade deletes all that were written during the upgrade")
-		}
-	}
-}
-
-func formatMillis(unixMillis int64) string {
-	if unixMillis == 0 {
-		return "an unknown time"
-	}
-	return time.UnixMilli(unixMillis).Format("2006-01-02 15:04:05 MST")
-}
-
-// describeRestoreLoss says what is missing after the restore of a copy over an existing history,
-// which may be nil.
-func describeRestoreLoss(restored, existing *protocol.NameManifest, isIntact bool) string {
-	const laterChanges = "any change that the NameNode made after that time"
-	switch {
-	case existing == nil || restored.Continues(existing) && restored.TxID > existing.TxID:
-		return laterChanges
-	case existing.Cluster != restored.Cluster:
-		return laterChanges + ". The other cluster in the name directory is moved aside"
-	case !existing.Continues(restored):
-		return laterChanges + ". The name directory has other edits, which cannot be combined with the copy; " +
-			"it is moved aside"
-	case isIntact:
-		return "nothing, and gains nothing: the name directory has every edit of this copy"
-	}
-	return "only later changes that are unreadable in the name directory; the readable ones are kept"
 }
 
 // restoreChoice installs the first of the choice's copies that can be fetched.
@@ -422,11 +350,12 @@ func (t offlineTool) restoreChoice(
 		}
 		fmt.Fprintf(t.Out, "WARNING: cannot fetch the copy from %s: %v\n", found.place, err)
 	}
-	return errors.New("nothing was changed. Run this command again, or with the address of another DataNode")
+	return errors.New("nothing was changed. Run this command again, or with the address of another DataNode.\n" +
+		corruptCopyAdvice)
 }
 
 // loadRestoredNamespace proves that the NameNode can start, fills the other name directories, and
-// tells the user what remains to be done.
+// says what was restored.
 func (t offlineTool) loadRestoredNamespace(
 	ctx context.Context, cfg namenode.Config, fetched *protocol.NameManifest, restored journal.Restored,
 ) error {
@@ -440,7 +369,8 @@ func (t offlineTool) loadRestoredNamespace(
 		return err
 	}
 
-	fmt.Fprintf(t.Out, "Restored cluster %s up to transaction %d.\n", fetched.Cluster.ClusterID, restored.TxID)
+	fmt.Fprintf(t.Out, "Restored cluster %s up to transaction %d in %s.\n",
+		fetched.Cluster.ClusterID, restored.TxID, strings.Join(cfg.NameDirs, ", "))
 	if restored.TxID > fetched.TxID {
 		fmt.Fprintf(t.Out, "Transactions %d to %d came from the old name directory.\n", fetched.TxID+1, restored.TxID)
 	}
@@ -453,9 +383,23 @@ func (t offlineTool) loadRestoredNamespace(
 	if isUpgrading && !rollback.Inspect().HasImage {
 		fmt.Fprintln(t.Out, "The upgrade in progress can no longer be rolled back: a copy has no rollback image.")
 	}
-
-	fmt.Fprintln(t.Out, "Start the NameNode or the minicluster as usual, and any DataNode that has exited.")
-	fmt.Fprintf(t.Out, "If the DataNodes have seen later changes, the NameNode stays in safe mode, and fs status "+
-		"says how to go on. In that case, %s.\n", journal.ReopenedBlocksAdvice)
 	return nil
+}
+
+// adviseAfterRestore says what remains to be done. hasLeftHistory is set if the name directory had
+// transactions of the same cluster that it now lacks.
+func (t offlineTool) adviseAfterRestore(hasLeftHistory bool) {
+	// A restore can issue an inode ID again, so a stream from before it could write to another
+	// file.
+	fmt.Fprintln(t.Out, "Restart the clients that were writing. "+
+		"Start the NameNode or the minicluster as usual, and any DataNode that has exited.")
+
+	if hasLeftHistory {
+		fmt.Fprintln(t.Out, "The NameNode may stay in safe mode, because DataNodes have seen the namespace that you "+
+			"have just left. To keep the restored one, run: "+forceExitCommand)
+	} else {
+		fmt.Fprintln(t.Out, "If the DataNodes have seen later changes, the NameNode stays in safe mode, "+
+			"and fs status says how to go on.")
+	}
+	fmt.Fprintf(t.Out, "If changes are lost, %s.\n", journal.ReopenedBlocksAdvice)
 }

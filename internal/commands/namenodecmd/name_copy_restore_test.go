@@ -15,9 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
-	"redoubt/dfs"
 	"redoubt/internal/minicluster"
-	"redoubt/internal/protocol"
 )
 
 var offeredChoice = regexp.MustCompile(`(?m)^\s+--choice (\S+)`)
@@ -68,13 +66,16 @@ func TestRecoverFromRestoresLostNameDir(t *testing.T) {
 		require.Equal(t, 1, code, "nothing was chosen")
 		require.Regexp(t, "restore cluster "+cluster+` up to transaction \d+, logged at 2\d\d\d-`, out)
 		choice = offeredChoice.FindStringSubmatch(out)[1]
+		requireInterruptEndsPrompt(t, "recover", "--name-dir", nameDir, "--from", volume)
 		code, _, _ = runRecover("--from", from, "--choice", "copy-1-0")
 		require.Equal(t, 2, code)
 		require.NoDirExists(t, nameDir)
 
 		code, out, errText = runRecover("--from", from, "--choice", choice)
 		require.Zero(t, code, errText)
-		require.Contains(t, out, "Restored cluster "+cluster)
+		require.Regexp(t, "Restored cluster "+cluster+".* in "+regexp.QuoteMeta(nameDir), out)
+		require.Contains(t, out, "Restart the clients that were writing")
+		require.NotContains(t, out, "forceExit", "another DataNode may have more")
 
 		// A second restore finds a namespace to move aside.
 		_, out, errText = runRecover("--from", from, "--choice", choice)
@@ -130,36 +131,8 @@ func TestFrozenDataNodeDelaysTheOfferOnlyBriefly(t *testing.T) {
 		listings := awaitListings(t.Context(), []string{"frozen", "healthy"}, list, &out)
 
 		require.Equal(t, stragglerTimeout, time.Since(start), "in virtual time")
-		require.Equal(t, "Waiting for frozen\n", out.String())
+		require.Equal(t, "Waiting for frozen. "+addressAdvice+"\n", out.String())
 		require.ErrorIs(t, listings[0].err, errNoResponse)
 		require.Len(t, listings[1].copies, 1)
 	})
-}
-
-func TestCopiesWithMissingEditsAreOfferedFirst(t *testing.T) {
-	cluster := dfs.ClusterInfo{ClusterID: "CID-a"}
-	original := []protocol.EpochStart{{Epoch: 1, First: 1}}
-	forked := []protocol.EpochStart{{Epoch: 1, First: 1}, {Epoch: 2, First: 11}}
-	copies := map[string]*protocol.NameManifest{
-		"behind":   {Cluster: cluster, Epochs: original, TxID: 40, EditedAt: 400},
-		"original": {Cluster: cluster, Epochs: original, TxID: 50}, // its time is unknown
-		"forked":   {Cluster: cluster, Epochs: forked, TxID: 15, EditedAt: 900},
-	}
-	sortNames := func(existing *protocol.NameManifest, isIntact bool) string {
-		var choices []copyChoice
-		for name, described := range copies {
-			choices = append(choices, copyChoice{name, []foundCopy{{NameManifest: described}}})
-		}
-		sortCopyChoices(choices, existing, isIntact)
-
-		var names []string
-		for _, choice := range choices {
-			names = append(names, choice.id)
-		}
-		return strings.Join(names, " ")
-	}
-
-	require.Equal(t, "original behind forked", sortNames(copies["forked"], true))
-	require.Equal(t, "forked original behind", sortNames(copies["forked"], false), "a damaged directory")
-	require.Equal(t, "forked original behind", sortNames(nil, false), "a lost directory")
 }

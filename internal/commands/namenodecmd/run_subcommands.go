@@ -134,7 +134,7 @@ Example:
 	}
 
 	conf.LogWarnings(log.Logger)
-	conf.LogDataDirs(log.Logger, "dfs.namenode.name.dir")
+	conf.LogDataDirs(log.Logger, nameDirKey)
 
 	if err := importIfRequested(ctx, a, conf, &cfg.NameNode); err != nil {
 		return a.ReportFailure("import", err, program.ExitFailed)
@@ -321,8 +321,8 @@ func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int
 func runRecover(ctx context.Context, a *program.App, args []string) int {
 	flags := a.NewFlagSet("recover",
 		"Reads every file of the name directories, lists the corrupt and unreadable ones, and offers\n"+
-			"repairs. It changes nothing until you choose a repair, and never deletes a file:\n"+
-			"discarded files are quarantined.\n\n"+
+			"repairs. It changes nothing until you choose a repair, and never deletes an fsimage or\n"+
+			"an edit log: discarded files are quarantined.\n\n"+
 			"With --from, it offers the copies of the namespace that DataNodes keep instead. That restores\n"+
 			"name directories which are lost, damaged, outdated or reformatted. Stop the NameNode first,\n"+
 			"and leave the DataNodes running.")

@@ -244,7 +244,7 @@ func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownE
 
 	if f.KeepSafeModeIfDiverged() {
 		f.Log.Error("another NameNode of this cluster has taken over, "+
-			"or this is an older copy of its name directory: "+
+			"or this is a restored or older copy of its name directory: "+
 			"this NameNode is fenced and accepts no more writes",
 			"epoch", protocol.FormatEpoch(ownEpoch), "newer", protocol.FormatEpoch(req.ServedEpoch),
 			"datanode", req.Node.AddrAndUUID(), "remedy", f.Safe.ForceExitAdvice())
@@ -291,8 +291,8 @@ func (f *Fence) detectLostTransaction(uuid, name string, epoch uint64, txid dfs.
 	f.mu.Unlock()
 
 	if f.KeepSafeModeIfDiverged() {
-		f.Log.Warn("the end of the edit log is lost, or this is an older copy of the name directory: "+reason,
-			"remedy", f.Safe.ForceExitAdvice())
+		f.Log.Warn("the end of the edit log is lost, or this is a restored or older copy of the name directory: "+
+			reason, "remedy", f.Safe.ForceExitAdvice())
 	}
 }
 
@@ -317,7 +317,7 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 	switch {
 	case newerEpoch != 0:
 		reason = fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s. "+
-			"Either that NameNode has taken over, or this one runs on an older copy of the directory.",
+			"Either that NameNode has taken over, or this one runs on a restored or older copy of the directory.",
 			reportedBy, protocol.FormatEpoch(newerEpoch))
 	case numLost > 0 && f.IsRaftPeer:
 		reason = fmt.Sprintf("The Raft group has lost committed edits, "+
@@ -327,11 +327,11 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 		return false
 	case numLost > 0:
 		reason = fmt.Sprintf("The end of the edit log is lost, "+
-			"or this is an older copy of the name directory: %s.", lostTx)
+			"or this is a restored or older copy of the name directory: %s.", lostTx)
 	case foreignReplicas > 0:
 		reason = fmt.Sprintf("DataNodes hold %d replicas with ids or generation stamps "+
 			"that this edit log has never assigned. "+
-			"Either the end of the edit log is lost, or this is an older copy of the name directory. "+
+			"Either the end of the edit log is lost, or this is a restored or older copy of the name directory. "+
 			"The replicas are kept.", foreignReplicas)
 	}
 

@@ -53,7 +53,7 @@ type Mode struct {
 	ended           time.Time     // when startup safe mode ended, or zero
 	lastCounts      Counts
 	forceExitReason string       // why safe mode needs "-safemode forceExit", or ""
-	newerCopies     []string     // see RecordNameCopy; sorted
+	otherCopies     []string     // see RecordNameCopy; sorted
 	hasSeenCopy     bool         // see RecordNameCopy
 	loggedStage     startupStage // last startup stage reported in the server log
 }
@@ -261,7 +261,7 @@ func (m *Mode) Leave() {
 	m.manual = false
 	m.startup = false
 	m.setExtendedLocked(false)
-	m.forceExitReason, m.newerCopies, m.hasSeenCopy = "", nil, false
+	m.forceExitReason, m.otherCopies, m.hasSeenCopy = "", nil, false
 	m.updateSafeModeFlagLocked()
 }
 
@@ -299,23 +299,23 @@ func (m *Mode) NewAwaitingReportsError(path, msg string) error {
 	return err
 }
 
-// maxNewerCopies is the number of DataNodes that ForceExitAdvice names.
-const maxNewerCopies = 10
+// maxOtherCopies is the number of DataNodes that ForceExitAdvice names.
+const maxOtherCopies = 10
 
 // RecordNameCopy notes the IPC address of a DataNode that has a copy of the namespace, and whether
-// that has edits which this NameNode lacks. It matters only while safe mode lasts.
-func (m *Mode) RecordNameCopy(addr string, isNewer bool) {
+// that is another history than this NameNode's. It matters only while safe mode lasts.
+func (m *Mode) RecordNameCopy(addr string, isOther bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hasSeenCopy = true
 
-	i, isKnown := slices.BinarySearch(m.newerCopies, addr)
-	if isNewer && !isKnown && len(m.newerCopies) < maxNewerCopies {
-		m.newerCopies = slices.Insert(m.newerCopies, i, addr)
+	i, isKnown := slices.BinarySearch(m.otherCopies, addr)
+	if isOther && !isKnown && len(m.otherCopies) < maxOtherCopies {
+		m.otherCopies = slices.Insert(m.otherCopies, i, addr)
 	}
 }
 
-// ForceExitAdvice returns the remedy if the DataNodes report state that is newer than the edit log.
+// ForceExitAdvice returns the remedy if the DataNodes report state that the edit log lacks.
 func (m *Mode) ForceExitAdvice() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -324,28 +324,34 @@ func (m *Mode) ForceExitAdvice() string {
 
 func (m *Mode) forceExitAdviceLocked() string {
 	const (
-		check = "Check that no other NameNode of this cluster is running, " +
-			"and that the right disks hold the name directories, then restart the NameNode. "
-		giveUp = "give up its changes: run fs dfsadmin -safemode forceExit."
+		check = "If another NameNode of this cluster is running, or the name directories are on the wrong disks, " +
+			"correct that and restart the NameNode. "
+		forceExit = "run fs dfsadmin -safemode forceExit"
+		giveUp    = "give up its changes: " + forceExit + "."
 	)
 	if m.retriable { // with high availability, DataNodes keep no copy
 		return check + "Only if the newer directory is lost, " + giveUp
 	}
 
+	// A heartbeat says only where a copy ends. Which history is worth more shows in the edit logs,
+	// and "namenode recover --from" reads both.
+	const (
+		ifKept  = "If namenode recover has told you to keep this namespace, " + forceExit + ". Otherwise, "
+		compare = "stop the NameNode, and run namenode recover --from %s with the NameNode's settings, " +
+			"such as --name-dir. It shows what each copy gains and loses before it changes anything."
+	)
 	switch {
-	case len(m.newerCopies) > 0:
-		return "DataNodes have a copy of the namespace with edits that this NameNode lacks. " +
-			"To restore it, stop the NameNode, and run namenode recover --from " +
-			strings.Join(m.newerCopies, ",") + " with the NameNode's settings. " +
-			"If you have just restored another copy on purpose, or don't need the newer namespace, " + giveUp
+	case len(m.otherCopies) > 0:
+		return "DataNodes have a copy of the namespace that this NameNode does not continue. " +
+			ifKept + fmt.Sprintf(compare, strings.Join(m.otherCopies, ","))
 	case m.hasSeenCopy:
-		return "The copies of the namespace on the live DataNodes have no further edits, " +
-			"so namenode recover --from cannot bring more back from them. " +
+		return "The copies of the namespace on the live DataNodes have no further edits. " +
+			"Start every DataNode that is not running, because its copy may have more. " +
 			"If another NameNode or disk has the newer name directory, use that. Otherwise, " + giveUp
 	}
-	return check + "A DataNode may have a newer copy of the namespace. To restore it, stop the NameNode, " +
-		"and run namenode recover --from HOST:PORT with the IPC addresses of all DataNodes. " +
-		"Only if the newer directory is lost, and no copy has more, " + giveUp
+	return check + ifKept + fmt.Sprintf(compare, "HOST:PORT") + " For HOST:PORT, list the IPC addresses of all " +
+		"DataNodes (rpc= in their logs), separated by commas. Only if none has a copy, " +
+		"and the newer directory is lost, " + giveUp
 }
 
 // StatusMessage describes why safe mode is on and what will end it.

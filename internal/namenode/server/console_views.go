@@ -125,7 +125,7 @@ func (s *Server) overviewPageData(*http.Request) (any, error) {
 	page.Kerberos = s.console.kerberos
 	page.UpgradeStartedMs = s.nn.UpgradeStartTime()
 	copies := s.nn.DescribeNameCopies()
-	page.Copies, page.SetAsideCopies = copies.DescribeHeld(), copies.DescribeSetAside()
+	page.Copies, page.SetAsideCopies = copies.DescribeHeld(), copies.DescribeSetAside(!s.nn.IsStandalone())
 	page.Problems = console.ListProblems(s.nn.Problems(page.Members))
 	return page, nil
 }

@@ -22,7 +22,7 @@ type NameCopies struct {
 const (
 	NameCopyCurrent  = "current"  // it lacks at most the edits of the last few heartbeats
 	NameCopyBehind   = "behind"   // it lacks more
-	NameCopyDiverged = "diverged" // it has edits that the NameNode lacks, or cannot prove to have
+	NameCopyDiverged = "diverged" // the NameNode does not continue it
 	NameCopyDown     = "down"     // its DataNode is down or dead
 )
 
@@ -82,7 +82,7 @@ func (c *NameCopy) describeAge() string {
 	age := fmt.Sprintf("at most %v old", time.Duration(c.AgeSeconds)*time.Second)
 	switch {
 	case c.State == NameCopyDiverged:
-		return fmt.Sprintf("another history, up to transaction %d", c.TxID)
+		return fmt.Sprintf("not continued; up to transaction %d", c.TxID)
 	case c.AgeSeconds < 0:
 		age = fmt.Sprintf("up to transaction %d", c.TxID)
 	case c.AgeSeconds == 0:
@@ -95,9 +95,9 @@ func (c *NameCopy) describeAge() string {
 	return age
 }
 
-// DescribeSetAside returns a phrase for each of the first copies that are set aside, and two that
-// say why they exist and how to restore them.
-func (c *NameCopies) DescribeSetAside() (phrases []string) {
+// DescribeSetAside returns a phrase for each of the first copies that are set aside, and then says
+// what to do about them. It does not know why they were set aside, or which edits they have.
+func (c *NameCopies) DescribeSetAside(hasHA bool) (phrases []string) {
 	formatTime := func(millis int64) string { return time.UnixMilli(millis).UTC().Format("2006-01-02 15:04 MST") }
 	for i, aside := range c.SetAside {
 		if i == maxDescribedSetAside {
@@ -115,18 +115,21 @@ func (c *NameCopies) DescribeSetAside() (phrases []string) {
 			fmt.Sprintf("%s keeps %s until %s", aside.DataNode, what, formatTime(aside.ExpiresAt)))
 	}
 
-	if len(phrases) == 0 {
-		return nil
-	}
-
 	var holders []string
 	for _, aside := range c.SetAside {
-		if !slices.Contains(holders, aside.DataNode) {
+		if aside.TxID != 0 && !slices.Contains(holders, aside.DataNode) {
 			holders = append(holders, aside.DataNode)
 		}
 	}
-	return append(phrases,
-		"these have edits that the NameNode lacks; after a rollback or restore, no action is needed",
-		"to give up the current namespace for one, stop the NameNode and run namenode recover --from "+
-			strings.Join(holders, ","))
+
+	switch {
+	case len(phrases) == 0:
+		return nil
+	case hasHA:
+		return append(phrases, "no action is needed: with high availability, DataNodes update no copies")
+	case len(holders) == 0:
+		return append(phrases, "no action is needed")
+	}
+	return append(phrases, "no action is needed unless files are missing; to see what these would gain and lose, "+
+		"stop the NameNode and run namenode recover --from "+strings.Join(holders, ",")+" with its settings")
 }
