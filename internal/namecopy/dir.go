@@ -16,7 +16,16 @@
 //  2. Those bytes have passed their checksums on arrival, so corruption in a source never spreads.
 //  3. A copy only ever gains transactions, and only from a source that has all of its own.
 //
-// The formats are described in docs/contributing/formats/namecopy.md.
+// The code calls such a copy a name copy, after the name directory, and the other parts of the
+// feature are in files named name_copy_*.go, with their tests beside them:
+//
+//	internal/datanode               the follower, which runs Pull
+//	internal/namenode               who follows, and what becomes of the other copies
+//	internal/namenode/journal       the NameNode as a Source, and the restore
+//	internal/commands/namenodecmd   "namenode recover --from", and how two histories compare
+//
+// Pull is tested against a real journal, in that package's name_copy_source_test.go. The formats
+// are described in docs/contributing/formats/namecopy.md.
 package namecopy
 
 import (
