@@ -80,7 +80,7 @@ func (s *session) newNameNodeFencedError(epoch uint64) error {
 	return dfs.Errorf(dfs.Fenced,
 		"NameNode %s has the start epoch %s, but this DataNode has served a newer epoch of the same "+
 			"cluster, %s: either two NameNodes run on copies of one directory, or this NameNode runs "+
-			"on an older copy; fs status shows what to do",
+			"on a restored or older copy; fs status shows what to do",
 		s.addr, protocol.FormatEpoch(epoch), protocol.FormatEpoch(s.dn.state.fence.latestEpochAndTxID().Epoch))
 }
 
