@@ -48,21 +48,43 @@ func countBlocks(fsys vfs.FS, dir string, total *int) error {
 // than the NameNode. It says how many blocks the volumes hold and how to proceed. restore is the
 // result of Store.AdviseRestore.
 func ClusterMismatchHint(volumes []string, blocks int, restore string) string {
-	dirs, remove := strings.Join(volumes, ", "), strings.Join(volumes, "/current ")+"/current"
+	dirs, discard := strings.Join(volumes, ", "), describeDiscard(volumes)
 	if blocks == 0 && restore == "" {
-		return fmt.Sprintf("\n%s: it holds no blocks. Remove %s and restart the DataNode", dirs, remove)
+		return fmt.Sprintf("\n%s: it holds no blocks. To use it, %s, and restart the DataNode", dirs, discard)
 	}
 
-	hint := fmt.Sprintf("\nThe NameNode has probably been reformatted. "+
+	hint := fmt.Sprintf("\nEither the NameNode has been formatted again, or it is that of another cluster. "+
 		"%d blocks of the old cluster's files are in %s.\n"+
 		"  To recover these files, start the NameNode with its old directory (dfs.namenode.name.dir).\n",
 		blocks, dirs)
 	if restore == "" {
-		return hint + fmt.Sprintf("  To discard them, remove %s and restart the DataNode", remove)
+		return hint + fmt.Sprintf("  To discard them, %s, and restart the DataNode", discard)
 	}
 	return hint + fmt.Sprintf("  %s.\n"+
 		"  To discard the files, and what may be the only copy of their namespace, "+
-		"remove %s and restart the DataNode", restore, remove)
+		"%s, and restart the DataNode", restore, discard)
+}
+
+// describeDiscard says how to empty the volumes of the given names. The directory "current" of a
+// RAID-5 array is inside the array, and not on any of its disks.
+func describeDiscard(volumes []string) string {
+	var plain, disks []string
+	for _, name := range volumes {
+		if list, isArray := strings.CutPrefix(name, "raid5:"); isArray {
+			disks = append(disks, strings.Split(strings.ReplaceAll(list, ",spare=", ","), ",")...)
+		} else {
+			plain = append(plain, name+"/current")
+		}
+	}
+
+	var steps []string
+	if len(plain) > 0 {
+		steps = append(steps, "remove "+strings.Join(plain, " "))
+	}
+	if len(disks) > 0 {
+		steps = append(steps, "empty the directories "+strings.Join(disks, " "))
+	}
+	return strings.Join(steps, ", ")
 }
 
 // clusterMismatchError returns the error for a volume whose cluster ID differs from the NameNode's.

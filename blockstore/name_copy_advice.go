@@ -74,13 +74,15 @@ func (s *Store) formatRestoreAdvice(holders []*volume) string {
 		return ""
 	}
 
-	address := "HOST:IPC_PORT"
-	if s.cfg.RPCAddress != "" {
-		address = shellquote.Quote(s.cfg.RPCAddress)
+	address, addressNote := shellquote.Quote(s.cfg.RPCAddress), ""
+	if s.cfg.RPCAddress == "" {
+		address = "HOST:PORT"
+		addressNote = "HOST:PORT changes with each start of this DataNode: take it from rpc= in the log. "
 	}
-	advice := "If the NameNode's old directory is lost, restore it from this DataNode's copy of the namespace: " +
-		"stop the NameNode, start this DataNode unless it is running, " +
-		"run namenode recover --from " + address + " on the NameNode's machine, and start the NameNode"
+	advice := "If the NameNode's old directory is lost, restore it from the DataNodes' copies of the namespace: " +
+		"stop the NameNode, start the DataNodes that are not running, and run namenode recover --from " + address +
+		" on the NameNode's machine, with the NameNode's settings, such as --name-dir. " + addressNote +
+		"Other DataNodes may have newer copies, so add their addresses, separated by commas"
 
 	var dirs []string
 	for _, vol := range holders {
@@ -89,7 +91,7 @@ func (s *Store) formatRestoreAdvice(holders []*volume) string {
 		}
 	}
 	if len(dirs) > 0 {
-		advice += fmt.Sprintf(". If that is this machine, namenode recover --from %s needs no running DataNode",
+		advice += fmt.Sprintf(". If the NameNode's machine is this one, --from %s needs no running DataNode",
 			shellquote.Quote(strings.Join(dirs, ",")))
 	}
 	return advice

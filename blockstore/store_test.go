@@ -544,6 +544,11 @@ func TestClusterMismatchErrorHasHint(t *testing.T) {
 	require.Equal(t, 3, blocks)
 }
 
+func TestClusterMismatchHintNamesDisksOfArray(t *testing.T) {
+	hint := ClusterMismatchHint([]string{"/a", "raid5:/d1,/d2,/d3,spare=/s"}, 1, "")
+	require.Contains(t, hint, "remove /a/current, empty the directories /d1 /d2 /d3 /s, and restart")
+}
+
 func TestVolumeIdentityIsChecked(t *testing.T) {
 	m := vfs.NewMem()
 	s := openTestStore(t, testConfig(m, "/a"))
@@ -557,7 +562,7 @@ func TestVolumeIdentityIsChecked(t *testing.T) {
 	require.EqualError(
 		t,
 		err,
-		"blockstore: /a belongs to cluster CID-1, the NameNode to cluster CID-2 (Incompatible clusterIDs).\n/a: it holds no blocks. Remove /a/current and restart the DataNode",
+		"blockstore: /a belongs to cluster CID-1, the NameNode to cluster CID-2 (Incompatible clusterIDs).\n/a: it holds no blocks. To use it, remove /a/current, and restart the DataNode",
 	)
 	c = testConfig(m, "/a")
 	c.Cluster.NamespaceID = 8

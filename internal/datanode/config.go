@@ -53,6 +53,9 @@ type Config struct {
 	// Address holds the DataNode's ports, host name and IP. By default the IP is the one that the
 	// NameNode sees, and the host name is that IP. The UUID is read from the volumes.
 	Address dfs.DataNodeID
+	// IsIPCPortEphemeral is set if the system has chosen Address.IPCPort, which then changes with
+	// each start.
+	IsIPCPortEphemeral bool
 	// Dial connects to NameNodes and other DataNodes. If it is nil, TCP is used.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Budget limits the memory for large incoming packets. If it is nil, there is no limit.

@@ -154,11 +154,16 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 		volumes[i].StallTimeout = dn.cfg.Timeouts.Disk
 	}
 
+	var lastingAddress string
+	if !dn.cfg.IsIPCPortEphemeral {
+		lastingAddress = dn.formatRPCAddress()
+	}
+
 	store, err := blockstore.Open(blockstore.Config{
 		FS:                     dn.cfg.FS,
 		Volumes:                append(volumes, arrays...),
 		Cluster:                cluster,
-		RPCAddress:             dn.formatRPCAddress(),
+		RPCAddress:             lastingAddress,
 		Reserved:               dn.cfg.Reserved,
 		Reserve:                dn.cfg.Reserve,
 		FailedVolumesTolerated: dn.cfg.FailedVolumesTolerated,

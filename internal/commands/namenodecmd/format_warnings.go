@@ -108,7 +108,8 @@ func (t offlineTool) WarnOfRunningServers(
 
 	fmt.Fprint(t.Out, "  A DataNode with such blocks will refuse to serve a new cluster.\n"+t.formatKeepFilesHint("")+
 		"  To discard them, stop each DataNode, "+
-		"and remove the directory current from its directories (dfs.datanode.data.dir). "+
+		"and remove the directory current from its directories (dfs.datanode.data.dir), "+
+		"or empty the disks of its RAID-5 array. "+
 		"That also deletes their copies of the namespace, which may be the only ones.\n")
 }
 

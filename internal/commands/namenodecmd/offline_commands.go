@@ -66,7 +66,8 @@ func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 // The argument of "recover --from" in advice that knows of no DataNode, and its explanation.
 const (
 	anyDataNode     = "HOST:PORT"
-	anyDataNodeNote = "(HOST:PORT is the IPC address of a running DataNode, with port 9867 by default. " +
+	anyDataNodeNote = "(HOST:PORT is the IPC address of a running DataNode: rpc= in its log, with port 9867 by " +
+		"default. On its own machine, its data directory will do too. " +
 		"To get the newest copy, list all DataNodes, separated by commas.)"
 )
 

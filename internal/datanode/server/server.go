@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -249,6 +250,7 @@ func (s *Server) openListeners(
 	id.IPCPort = portNumber(s.rpcAddr)
 	id.InfoPort = portNumber(s.webAddr)
 	id.SecurePort = portNumber(s.tlsAddr)
+	cfg.DataNode.IsIPCPortEphemeral = strings.HasSuffix(cfg.RPC, ":0")
 	if a, ok := s.transferAddr.(*net.TCPAddr); ok && id.IP == "" && !a.IP.IsUnspecified() {
 		id.IP = a.IP.String()
 	}
