@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -54,6 +55,9 @@ func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 		return fmt.Errorf("%w\nIf the cluster had files, don't format. %s\n"+
 			"If %s never had a namespace, create a new cluster there with: %s",
 			err, t.formatRestoreAdvice(""), strings.Join(cfg.NameDirs, ", "), t.formatCommand("format"))
+	case errors.As(err, new(*journal.MissingDirError)) && errors.Is(err, iofs.ErrNotExist) && cfg.Group == nil:
+		// The other directories may have only the images, or only the edit log.
+		return fmt.Errorf("%w\nIf it is lost, don't format. %s", err, t.formatRestoreAdvice(""))
 	case journal.NeedsRepair(err) && cfg.Group != nil && cfg.Group.Name == cfg.Group.Journal:
 		return fmt.Errorf("%w\n%s", err, formatJournalNodeAdvice(cfg))
 	case journal.NeedsRepair(err) && cfg.Group != nil:

@@ -22,6 +22,20 @@ func TestUnformattedNameNodeAdvisesRestoreBeforeFormat(t *testing.T) {
 	require.Regexp(t, `(?s)namenode recover --from HOST:PORT -D dfs.namenode.name.dir=.*namenode format`, errText)
 }
 
+func TestLostImageOrEditsDirectoryAdvisesRestore(t *testing.T) {
+	for _, lost := range []string{"name", "edits"} {
+		root := t.TempDir()
+		name, edits := nameDirFlag(filepath.Join(root, "name")), "-Ddfs.namenode.edits.dir="+filepath.Join(root, "edits")
+		code, _, errText := runCommand(t, nil, "format", name, edits)
+		require.Zero(t, code, errText)
+		require.NoError(t, os.RemoveAll(filepath.Join(root, lost)))
+
+		_, _, errText = runCommand(t, nil, "run", name, edits,
+			"-Ddfs.namenode.rpc-address=127.0.0.1:0", "-Ddfs.namenode.http-address=127.0.0.1:0")
+		require.Regexp(t, `namenode recover --from HOST:PORT .*dfs.namenode.edits.dir=`, errText)
+	}
+}
+
 func TestFormatIfEmptyNamesRestore(t *testing.T) {
 	var out strings.Builder
 	tool := offlineTool{Program: "namenode", Out: &out}
