@@ -216,3 +216,24 @@ WARNING     Volume /d has failed
             the disk, and first correct the owner and mode of its directories.
 `, out.String())
 }
+
+func TestStatusPrintsEachRemedyOnce(t *testing.T) {
+	var problems health.Problems
+	problems.Add(health.NameNodeDiverged, health.Critical, "first witness", "Restore.")
+	problems.Add(health.BlocksMissing, health.Critical, "a block is missing", "Start a DataNode.")
+	problems.Add(health.NameNodeDiverged, health.Critical, "second witness", "Restore.")
+	problems.Add(health.NameNodeSafeMode, health.Warning, "safe mode", "Edits are lost. Restore.")
+
+	var out bytes.Buffer
+	printProblems(&out, problems)
+	require.Equal(t, `
+CRITICAL    First witness
+CRITICAL    Second witness
+WARNING     Safe mode
+            Edits are lost.
+            Restore.
+
+CRITICAL    A block is missing
+            Start a DataNode.
+`, out.String())
+}

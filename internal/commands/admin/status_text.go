@@ -58,10 +58,36 @@ func printStatus(w io.Writer, status *health.Status) {
 		printRow(w, "Repair:", formatRepair(&status.Repair))
 	}
 
-	for _, problem := range status.Problems {
+	printProblems(w, status.Problems)
+}
+
+// printProblems prints each remedy once, below all the problems that have it. A remedy that ends with
+// another, as that of safe mode may, adds only its own part.
+func printProblems(w io.Writer, problems health.Problems) {
+	for len(problems) > 0 {
+		shared := problems[0].Remedy
+		for _, other := range problems {
+			if other.Remedy != "" && strings.HasSuffix(shared, " "+other.Remedy) {
+				shared = other.Remedy
+			}
+		}
+
 		fmt.Fprintln(w)
-		printRow(w, strings.ToUpper(string(problem.Severity)), problem.Headline())
-		printRow(w, "", problem.Remedy)
+		var remaining health.Problems
+		for _, problem := range problems {
+			own, hasShared := strings.CutSuffix(" "+problem.Remedy, " "+shared)
+			if !hasShared {
+				remaining = append(remaining, problem)
+				continue
+			}
+
+			printRow(w, strings.ToUpper(string(problem.Severity)), problem.Headline())
+			if own != "" {
+				printRow(w, "", own)
+			}
+		}
+		printRow(w, "", shared)
+		problems = remaining
 	}
 }
 
