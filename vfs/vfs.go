@@ -32,7 +32,7 @@ type FS interface {
 	// Remove removes a file or an empty directory.
 	Remove(name string) error
 	// Rename renames a file or directory, replacing any file at the new name. Most callers should
-	// use Publish instead; a lint check lists the exceptions.
+	// use Publish or MoveDir instead; a lint check lists the exceptions.
 	Rename(oldName, newName string) error
 	// ReadDir lists a directory in name order.
 	ReadDir(dir string) ([]Entry, error)

@@ -214,7 +214,7 @@ func CountBytes(described *protocol.NameManifest) (bytes int64) {
 	return bytes
 }
 
-// SetAside durably renames the copy, so that a new one can take its place, and returns the new
+// SetAside durably moves the copy, so that a new one can take its place, and returns the new
 // directory. No Copy may be using it.
 func (d Dir) SetAside(now time.Time) (Dir, error) {
 	parent := path.Dir(d.Path)
@@ -226,10 +226,7 @@ func (d Dir) SetAside(now time.Time) (Dir, error) {
 		}
 
 		if errors.Is(err, iofs.ErrNotExist) {
-			err = d.FS.Rename(d.Path, aside.Path)
-		}
-		if err == nil {
-			err = d.FS.SyncDir(parent)
+			err = vfs.MoveDir(d.FS, d.Path, aside.Path, d.Remove)
 		}
 		return aside, err
 	}

@@ -284,7 +284,7 @@ func (t *Target) moveUp(dir string, out io.Writer) error {
 	return t.fs.SyncDir(dir)
 }
 
-// makeRoom renames DIR/NAME to DIR/NAME.N, if it exists.
+// makeRoom moves DIR/NAME to DIR/NAME.N, if it exists.
 func (t *Target) makeRoom(dir, name string) error {
 	_, err := journal.MoveAside(t.fs, dir, name, name)
 	return ignoreNotExist(err)

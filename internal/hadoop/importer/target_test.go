@@ -185,6 +185,43 @@ func TestCrashDuringCommit(t *testing.T) {
 	})
 }
 
+// The directories of a container image cannot be renamed. They are copied, so a crash may leave
+// Hadoop's files twice, but never a part of them that Hadoop or a rollback would use.
+func TestCrashDuringCommitInImageLayer(t *testing.T) {
+	fresh := formatStandby(t)
+	events := tree{"1": "event", "nested/2": "event"}
+	before := merge(hadoopFiles.under("current"), events.under("changes"), marker, fresh.under("redoubt")).under("/a")
+	after := merge(hadoopFiles.under("hadoop.1"), events.under("changes.1"), fresh).under("/a")
+	commit := func(fs vfs.FS) error { return commitABC(faultfs.NewOverlay(fs, "/a/current", "/a/changes")) }
+
+	check := func(fs vfs.FS) error {
+		hasHadoopsVersion := readTree(t, fs, "/")["/a/current/VERSION"] == hadoopFiles[versionFile]
+		if hasHadoopsVersion && !maps.Equal(readTree(t, fs, "/a/current"), hadoopFiles.under("/a/current")) {
+			return errors.New("a part of Hadoop's files passes for its namespace")
+		}
+		if err := commit(fs); err != nil {
+			return err
+		}
+
+		got := readTree(t, fs, "/")
+		if _, err := fs.Stat("/a/hadoop.2"); err == nil {
+			require.Equal(t, hadoopFiles.under("/a/hadoop.2"), readTree(t, fs, "/a/hadoop.2"))
+		}
+		maps.DeleteFunc(got, func(name, _ string) bool {
+			isRepeated := strings.HasPrefix(name, "/a/hadoop.2/") || strings.HasPrefix(name, "/a/changes.2/")
+			return isRepeated || strings.HasPrefix(name, "/a/redoubt/") && path.Base(name) != MarkerFile
+		})
+		if !maps.Equal(got, after) {
+			return fmt.Errorf("got the files %q, want %q", got, after)
+		}
+		return nil
+	}
+
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
+		return powercut.Scenario{Setup: before.writeTo, Run: commit, Check: check}
+	})
+}
+
 // forEachFailedOp calls Commit on a new disk for each of its operations, and makes that one fail. It
 // ends with a call in which nothing fails.
 func forEachFailedOp(t *testing.T, files tree, check func(disk *vfs.Mem, failed faultfs.Op, err error)) {

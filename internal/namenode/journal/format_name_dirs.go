@@ -274,8 +274,20 @@ func ListDiscarded(fs vfs.FS, dirs []string) (discarded []string) {
 	return discarded
 }
 
-// MoveAside durably renames DIR/NAME to DIR/PREFIX.N, with the first free N, and returns that path.
+// MoveAside durably moves DIR/NAME to DIR/PREFIX.N, with the first free N, and returns that path.
+// It removes a "current" that is blank instead, as an interrupted call may leave it, and then
+// returns "".
 func MoveAside(fs vfs.FS, dir, name, prefix string) (string, error) {
+	from := path.Join(dir, name)
+	removeOld := func() error { return vfs.RemoveDir(fs, from) }
+	if name == currentDir {
+		d := newNameDir(dir, roleImagesAndLog)
+		if blank, _ := d.isBlank(fs); blank { // an unreadable directory can still be renamed
+			return "", d.removeCurrent(fs)
+		}
+		removeOld = func() error { return d.removeCurrent(fs) }
+	}
+
 	for n := 1; ; n++ {
 		numbered := fmt.Sprint(prefix, ".", n)
 		taken, err := fileExists(fs, dir, numbered)
@@ -286,11 +298,31 @@ func MoveAside(fs vfs.FS, dir, name, prefix string) (string, error) {
 			continue
 		}
 
-		if err := fs.Rename(path.Join(dir, name), path.Join(dir, numbered)); err != nil {
-			return "", err
-		}
-		return path.Join(dir, numbered), fs.SyncDir(dir)
+		to := path.Join(dir, numbered)
+		return to, vfs.MoveDir(fs, from, to, removeOld)
 	}
+}
+
+// removeCurrent durably removes the subdirectory "current", if it exists. It first turns that into
+// an unfinished copy, so that a crash leaves it either complete or blank. Without VERSION alone, it
+// would pass for a corrupt namespace, and a repair would accept whichever files are left.
+func (d *nameDir) removeCurrent(fs vfs.FS) error {
+	if exists, err := fileExists(fs, d.path, currentDir); !exists {
+		return err
+	}
+
+	err := renameTempFileAndSyncDir(fs, d.cur, versionFile, copyingFile)
+	if errors.Is(err, iofs.ErrNotExist) {
+		err = fs.Publish(path.Join(d.cur, copyingFile), func(io.Writer) error { return nil })
+	}
+	if err != nil {
+		return err
+	}
+
+	if err := vfs.EmptyDir(fs, d.cur, copyingFile); err != nil {
+		return err
+	}
+	return vfs.RemoveDir(fs, d.cur)
 }
 
 // markFormatStarted moves a used namespace aside, and creates the format marker. If VERSION still
@@ -324,19 +356,7 @@ func (f *formatter) markFormatStarted(d *nameDir) error {
 
 // writeInitialFiles deletes the directory's old contents and writes the files of a new namespace.
 func (f *formatter) writeInitialFiles(d *nameDir) error {
-	entries, err := f.fs.ReadDir(d.cur)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if e.Name == formattingFile {
-			continue
-		}
-		if err := f.fs.Remove(path.Join(d.cur, e.Name)); err != nil {
-			return err
-		}
-	}
-	if err := f.fs.SyncDir(d.cur); err != nil {
+	if err := vfs.EmptyDir(f.fs, d.cur, formattingFile); err != nil {
 		return err
 	}
 

@@ -324,24 +324,11 @@ func (f *fetchedNamespace) install(dirs []*nameDir) error {
 	}
 
 	for _, d := range dirs {
-		if err := d.discardCurrent(f.fs); err != nil {
+		if _, err := MoveAside(f.fs, d.path, currentDir, DiscardedName); err != nil {
 			return err
 		}
 	}
 	return renameTempFileAndSyncDir(f.fs, f.dir.path, fetchedDir, currentDir)
-}
-
-// discardCurrent moves the subdirectory "current" aside, or removes it if it is empty.
-func (d *nameDir) discardCurrent(fs vfs.FS) error {
-	if exists, err := fileExists(fs, d.path, currentDir); !exists {
-		return err
-	}
-	if entries, err := fs.ReadDir(d.cur); err == nil && len(entries) == 0 {
-		return fs.Remove(d.cur)
-	}
-
-	_, err := MoveAside(fs, d.path, currentDir, DiscardedName)
-	return err
 }
 
 // deleteDerivedRecords durably empties EventDir and UndoDir, whose records would otherwise pass for
@@ -349,21 +336,8 @@ func (d *nameDir) discardCurrent(fs vfs.FS) error {
 // also says that inotify is in use.
 func (d *nameDir) deleteDerivedRecords(fs vfs.FS) error {
 	for _, name := range []string{EventDir, UndoDir} {
-		dir := path.Join(d.path, name)
-		entries, err := fs.ReadDir(dir)
-		if errors.Is(err, iofs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-
-		for _, entry := range entries {
-			if err := fs.Remove(path.Join(dir, entry.Name)); err != nil {
-				return err
-			}
-		}
-		if err := fs.SyncDir(dir); err != nil {
+		err := vfs.EmptyDir(fs, path.Join(d.path, name), "")
+		if err != nil && !errors.Is(err, iofs.ErrNotExist) {
 			return err
 		}
 	}

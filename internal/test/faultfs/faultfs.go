@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -354,4 +355,20 @@ func StripDirsFromTrace(trace string) string {
 		out = append(out, strings.Join(fields, " "))
 	}
 	return strings.Join(out, "\n")
+}
+
+// NewOverlay returns an FS that refuses to rename the given directories, as an overlay file system
+// does for those of its lower layer.
+func NewOverlay(inner vfs.FS, lowerDirs ...string) *FS {
+	f := New(inner)
+	f.SetHook(func(op Op) Fault {
+		if op.Kind != Rename || !slices.Contains(lowerDirs, op.Name) {
+			return Fault{}
+		}
+		if _, err := inner.Stat(op.Name); err != nil {
+			return Fault{} // the rename reports that
+		}
+		return Fault{Err: syscall.EXDEV}
+	})
+	return f
 }

@@ -237,6 +237,6 @@ var renameAllowlist = map[string][]string{
 	"fsimage":         {"image_directory.go"},
 	"importer":        {"target.go"},
 	"journal":         {"file_helpers.go", "format_name_dirs.go"},
-	"namecopy":        {"dir.go", "pull.go"},
+	"namecopy":        {"pull.go"},
 	"namenode/server": {"audit_log.go"},
 }
