@@ -56,9 +56,6 @@ type benchCluster struct {
 // clusterTuning holds the settings that must match the scale of a cluster's files.
 type clusterTuning struct {
 	arrayUnit int64 // stripe unit in bytes; 0 selects the default
-	// logsSmallWrites turns on the write-ahead logs of plain volumes and the tails of arrays. Both
-	// would take scaled-down files that bypass them at full size, and storedBytes counts neither.
-	logsSmallWrites bool
 }
 
 // machine is an emulated node with its disks.
@@ -236,9 +233,11 @@ func (m *machine) configureDataNode(bc *benchCluster, serverCfg *server.Config) 
 	}
 	cfg.FailedVolumesTolerated = -1
 
+	// The write-ahead logs of plain volumes and the tails of arrays are off. Both would take
+	// scaled-down files that bypass them at full size, and storedBytes counts neither.
 	cfg.Volumes, cfg.Arrays = nil, nil
 	if usesRAIDArrays(bc.scheme) {
-		arrayCfg := datanode.ArrayConfig{Unit: bc.tuning.arrayUnit, NoTails: !bc.tuning.logsSmallWrites}
+		arrayCfg := datanode.ArrayConfig{Unit: bc.tuning.arrayUnit, NoTails: true}
 		for _, slot := range m.disks {
 			arrayCfg.Members = append(arrayCfg.Members, array.Member{Dir: slot.dir})
 		}
@@ -246,7 +245,7 @@ func (m *machine) configureDataNode(bc *benchCluster, serverCfg *server.Config) 
 		return
 	}
 	for _, slot := range m.disks {
-		volume := blockstore.VolumeConfig{Dir: slot.dir, NoWAL: !bc.tuning.logsSmallWrites}
+		volume := blockstore.VolumeConfig{Dir: slot.dir, NoWAL: true}
 		cfg.Volumes = append(cfg.Volumes, volume)
 	}
 }

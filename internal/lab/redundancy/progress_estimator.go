@@ -30,13 +30,13 @@ type stepKey struct {
 // third longer with RAID arrays.
 var (
 	shortRunSeconds = map[string]float64{
-		"write": 1.2, "encode": 0.5, "read": 0.8, "rebuild": 1.5, "small writes": 1.5,
+		"write": 1.2, "encode": 0.5, "read": 0.8, "rebuild": 1.5, "mixed sizes": 1.5,
 		string(result.SlowNode): 4.5, string(result.Corruption): 2.5,
 		string(result.Disk): 0.5, string(result.TwoDisks): 0.5, string(result.Node): 0.4,
 		string(result.TwoNodes): 0.4, string(result.FourNodes): 0.4, string(result.Rack): 0.4,
 	}
 	fullRunSeconds = map[string]float64{
-		"small files": 3, "write": 1.2, "encode": 0.5, "read": 1, "rebuild": 2, "small writes": 1.5,
+		"small files": 3, "write": 1.2, "encode": 0.5, "read": 1, "rebuild": 2, "mixed sizes": 1.5,
 		string(result.SlowNode): 4.5, string(result.Corruption): 2.5,
 		string(result.Disk): 4, string(result.TwoDisks): 1.5, string(result.Node): 4,
 		string(result.TwoNodes): 1.5, string(result.FourNodes): 1.5, string(result.Rack): 5,
@@ -52,7 +52,7 @@ func newProgressEstimator(cfg *Config) *progressEstimator {
 	for _, f := range cfg.Faults {
 		p.names = append(p.names, string(f))
 	}
-	p.names = append(p.names, "small writes")
+	p.names = append(p.names, "mixed sizes")
 
 	p.step.Rounds = cfg.Setup.Repeat
 	p.step.Total = p.step.Rounds * len(cfg.Schemes) * len(p.names)

@@ -78,9 +78,6 @@ func runScheme(
 		res.MixedOverhead, err = measureMixedOverhead(ctx, *cfg, scheme, round, progress)
 	}
 	if err == nil {
-		res.Synced, err = measureSyncedWrites(ctx, *cfg, scheme, round, progress)
-	}
-	if err == nil {
 		progress.finishStep()
 	}
 	if err != nil {

@@ -140,7 +140,6 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 	require.Empty(t, r.FaultToleranceViolations())
 	require.InDelta(t, wantOverhead[s], got.Space.Ratio, 0.2)
 	require.GreaterOrEqual(t, got.MixedOverhead, 0.99*wantOverhead[s])
-	require.Equal(t, s.Layout(r.Setup.Parity).Striped, got.Synced.Seconds == 0, "only striped files lack hsync")
 	if want, ok := wantReplicas[s]; ok {
 		require.Equal(t, want, [2]float64{got.Small.Replicas, got.Logs.Replicas})
 		require.Equal(t, [2]float64{want[0], want[0]}, [2]float64{got.Small.Ratio, got.Logs.Ratio})

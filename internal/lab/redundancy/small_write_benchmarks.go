@@ -2,13 +2,10 @@ package redundancy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"time"
 
-	"redoubt/client"
 	"redoubt/internal/lab/redundancy/result"
 )
 
@@ -66,57 +63,4 @@ func measureMixedOverhead(
 		return err
 	})
 	return overhead, err
-}
-
-// measureSyncedWrites measures the small synced writes of a log on an otherwise idle cluster, with
-// the default stripe unit and with small writes logged. Erasure-coded files cannot be synced.
-func measureSyncedWrites(
-	ctx context.Context, cfg Config, scheme result.Scheme, round int, progress *progressEstimator,
-) (synced result.SyncedWrites, err error) {
-	const writes = 32
-	layout := scheme.Layout(cfg.Setup.Parity)
-	if layout.Striped {
-		return synced, nil
-	}
-
-	progress.reportStep("syncing small writes")
-	setup := &cfg.Setup
-	setup.Datanodes = 1 + layout.Spare
-	setup.Racks = 1
-	setup.Clients = 1
-	setup.BlockBytes = 128 << 20
-	tuning := clusterTuning{logsSmallWrites: true}
-
-	err = runOnNewCluster(ctx, &cfg, scheme, round, tuning, progress, func(bc *benchCluster) error {
-		opts := client.CreateOptions{Replication: bc.replicationFactor()}
-		writer, err := bc.clients[0].client.Create(ctx, fileName(0), opts)
-		if err != nil {
-			return err
-		}
-
-		record := make([]byte, result.SyncedWriteBytes)
-		writeAndSync := func() error {
-			_, err := writer.Write(record)
-			return errors.Join(err, writer.Sync(false))
-		}
-		err = writeAndSync() // not measured, because the first write creates the replicas
-
-		before := bc.sampleCounters()
-		var latencies []float64
-		for len(latencies) < writes && err == nil {
-			began := time.Now()
-			err = writeAndSync()
-			latencies = append(latencies, time.Since(began).Seconds())
-		}
-
-		usage := bc.sampleCounters().usageSince(before, setup.CPUs)
-		diskBytes := usage.disk.BytesRead + usage.disk.BytesWritten
-		synced = result.SyncedWrites{
-			Seconds:     result.Median(latencies),
-			Strain:      usage.strain,
-			DiskPerByte: float64(diskBytes) / (writes * result.SyncedWriteBytes),
-		}
-		return errors.Join(err, writer.Close())
-	})
-	return synced, err
 }

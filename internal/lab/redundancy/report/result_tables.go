@@ -211,7 +211,6 @@ func (r *Report) resourceCostTable() Table {
 			"scheme",
 			"network, write",
 			"disk, write",
-			"disk, hsync",
 			"CPU, write",
 			"network, read",
 			"disk, read",
@@ -223,7 +222,7 @@ func (r *Report) resourceCostTable() Table {
 		Note: "Per user byte. Network is what entered a DataNode or a client, disk is what was read and " +
 			"written; writing counts everything until the data has its final form. CPU is the CPU time " +
 			"of the whole process: servers, clients that generate and compare the bytes, emulated disks " +
-			"and links. " + hsyncWarning,
+			"and links.",
 	}
 
 	for i := range r.Run.Schemes {
@@ -242,7 +241,6 @@ func (r *Report) resourceCostTable() Table {
 			s.Title,
 			moved(selectHealthyWrite, network),
 			moved(selectHealthyWrite, disk),
-			formatIf(s.Synced.Seconds > 0, formatRatio(s.Synced.DiskPerByte)),
 			r.formatMetric(s.Scheme, workloadSelector(selectHealthyWrite).cpuMetric(), formatNanos),
 			moved(selectHealthyRead, network),
 			moved(selectHealthyRead, disk),

@@ -18,20 +18,20 @@ import (
 
 // sampleValues holds what differs between the schemes of sampleRun.
 var sampleValues = map[result.Scheme]struct {
-	space, syncSeconds, rebuildTraffic float64
-	strength                           int     // the worst fault that it survives
-	disk, node, twoNodes               float64 // expected loss
+	space, rebuildTraffic float64
+	strength              int     // the worst fault that it survives
+	disk, node, twoNodes  float64 // expected loss
 }{
-	result.None:         {1, 0.007, 0, 0, 1. / 60, 1. / 12, 2. / 12},
-	result.RAIDNode:     {1.25, 0.021, 0, 1, 0, 1. / 12, 2. / 12},
-	result.RAIDReplicas: {2.5, 0.021, 0, 2, 0, 0, 1. / 66},
-	result.Two:          {2, 0.007, 1, 2, 0, 0, 1. / 66},
-	result.Three:        {3, 0.007, 1, 4, 0, 0, 0},
-	result.RAIDCluster:  {1.25, 0.007, 4, 2, 0, 0, 0.06},
-	result.RS32:         {5. / 3, 0, 3, 4, 0, 0, 0},
-	result.RS63:         {1.5, 0, 6, 4, 0, 0, 0},
-	result.RS104:        {1.4, 0, 10, 4, 0, 0, 0},
-	result.RAIDBoth:     {1.5625, 0.021, 0, 2, 0, 0, 0.06},
+	result.None:         {1, 0, 0, 1. / 60, 1. / 12, 2. / 12},
+	result.RAIDNode:     {1.25, 0, 1, 0, 1. / 12, 2. / 12},
+	result.RAIDReplicas: {2.5, 0, 2, 0, 0, 1. / 66},
+	result.Two:          {2, 1, 2, 0, 0, 1. / 66},
+	result.Three:        {3, 1, 4, 0, 0, 0},
+	result.RAIDCluster:  {1.25, 4, 2, 0, 0, 0.06},
+	result.RS32:         {5. / 3, 3, 4, 0, 0, 0},
+	result.RS63:         {1.5, 6, 4, 0, 0, 0},
+	result.RS104:        {1.4, 10, 4, 0, 0, 0},
+	result.RAIDBoth:     {1.5625, 0, 2, 0, 0, 0.06},
 }
 
 // sampleRun returns plausible benchmark results that contain every kind of outcome.
@@ -59,9 +59,9 @@ func sampleRun() *result.Run {
 		v := sampleValues[s]
 		x := result.SchemeResult{Scheme: s, Title: s.Title(), Guaranteed: r.Setup.GuaranteedFaultTolerance(s), Seconds: 40, CPU: 0.7,
 			Space:         result.Space{UserBytes: 128 << 20, StoredBytes: int64(v.space * (128 << 20)), Ratio: v.space, EncodeSeconds: 3},
-			MixedOverhead: 1.1 * v.space, Synced: result.SyncedWrites{Seconds: v.syncSeconds, DiskPerByte: 3},
-			Write: load(108/v.space, v.space, v.space),
-			Small: result.SmallFileCost{Ratio: 3, Replicas: 3, NetPerByte: 3.1}, Logs: result.SmallFileCost{Ratio: 3, Replicas: 12, NetPerByte: 3.1},
+			MixedOverhead: 1.1 * v.space,
+			Write:         load(108/v.space, v.space, v.space),
+			Small:         result.SmallFileCost{Ratio: 3, Replicas: 3, NetPerByte: 3.1}, Logs: result.SmallFileCost{Ratio: 3, Replicas: 12, NetPerByte: 3.1},
 			Read: load(80+v.space, 1, 0)}
 		if s == result.RAIDNode {
 			x.Array = &result.Array{WriteRate: 31e6, ReadRate: 38e6, Degraded: 30e6, SumRate: 40e6}

@@ -99,31 +99,20 @@ func (r *Report) protectionTable() Table {
 	})
 }
 
-// hsyncWarning accompanies every table with a figure for hsync. The emulated disks charge a plain
-// volume for writes to the block file and the meta file, which an operating system would defer.
-const hsyncWarning = "Arrays do not really hsync faster: the emulated disks lack a page cache."
-
 // performanceTable returns the second table of the summary: the cost of writes, reads and rebuilds.
 func (r *Report) performanceTable() Table {
 	table := Table{
 		Name:  "performance",
 		Title: "Performance",
 		Head: []string{
-			"Scheme", "Write MB/s", "Disk I/O", "hsync ms", "Read MB/s", "Degraded MB/s", "Rebuild time",
-			"Rebuild traffic",
+			"Scheme", "Write MB/s", "Disk I/O", "Read MB/s", "Degraded MB/s", "Rebuild time", "Rebuild traffic",
 		},
 		Note: "Emulated hardware: speeds are relative. Disk I/O and rebuild traffic are per byte, " +
 			"with encoding but no churn. Degraded: a node is down, or a disk if that is fatal. The arrays " +
-			"are copy-on-write: no write hole, but no controller cache. " + hsyncWarning,
+			"are copy-on-write: no write hole, but no controller cache.",
 	}
 
 	return r.newSummaryTable(table, func(s *result.SchemeResult) []string {
-		syncMillis := fmt.Sprintf("%.1f", 1000*s.Synced.Seconds)
-		synced := formatIf(s.Synced.Seconds > 0, markIfHostOverloaded(syncMillis, s.Synced.Strain))
-		if s.Scheme.Layout(r.Run.Setup.Parity).Striped {
-			synced = "no"
-		}
-
 		degraded := emptyCell
 		if f := s.ResultForFault(s.Scheme.DegradingFault()); f != nil && f.Survived.LostBytes == 0 {
 			degraded = formatSummaryRate(f.Read)
@@ -132,7 +121,6 @@ func (r *Report) performanceTable() Table {
 		return []string{
 			formatSummaryRate(s.Write),
 			formatIf(s.Write.Measured, fmt.Sprintf("%.1fx", s.Write.DiskReadPerByte+s.Write.DiskWritePerByte)),
-			synced,
 			formatSummaryRate(s.Read),
 			degraded,
 			formatRebuildTime(s.Rebuild),
@@ -267,7 +255,7 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	protection.writeSummary(&b, "%-23s%5s %5s %5s %7s %8s %8s %6s %6s\n", true)
 	writeParagraph(protection.Note)
 	b.WriteByte('\n')
-	performance.writeSummary(&b, "%-23s %6s %6s %6s %6s %9s %8s %8s\n", false)
+	performance.writeSummary(&b, "%-23s %6s %6s %6s %9s %8s %8s\n", false)
 	writeParagraph(performance.Note)
 
 	if _, err := w.Write(b.Bytes()); err != nil {

@@ -3,7 +3,6 @@ package report
 import (
 	"bytes"
 	"errors"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -51,24 +50,6 @@ func TestPartialRunGivesNoAdvice(t *testing.T) {
 	}
 }
 
-func TestHsyncFiguresComeWithTheirWarning(t *testing.T) {
-	r := New(sampleRun())
-	for _, table := range []Table{r.performanceTable(), r.resourceCostTable()} {
-		assert.Contains(t, table.Note, "page cache", table.Name)
-	}
-
-	for name, write := range map[string]func(io.Writer) error{
-		"summary": r.WriteSummary,
-		"text":    r.WriteText,
-		"HTML":    r.WriteHTML,
-		"CSV":     r.WriteCSV,
-	} {
-		var output strings.Builder
-		require.NoError(t, write(&output))
-		assert.Regexp(t, `page\s+cache`, output.String(), name)
-	}
-}
-
 // The summary of the default schemes must fit on a terminal of 80 by 42 characters.
 func TestSummaryFitsOneScreen(t *testing.T) {
 	run := sampleRun()
@@ -83,7 +64,7 @@ func TestSummaryFitsOneScreen(t *testing.T) {
 	words := strings.Join(strings.Fields(b.String()), " ")
 	assert.Contains(t, words, "Hardware-style RAID-5 inside a node safe 8.3% 17% 17% 29% 12.2 TB 1.25x 1.38x")
 	assert.Contains(t, words, "Software 2 replicas safe safe safe 1.5% 7.9% 7.54 GB 2.00x 2.20x")
-	assert.Contains(t, words, "RS-6-3 72 1.7x no 82 70 1.2 s 6.0x")
+	assert.Contains(t, words, "RS-6-3 72 1.7x 82 70 1.2 s 6.0x")
 	assert.Regexp(t, "^On 12 machines in 6 racks, use software .* - Use RS-6-3 for large files.* Scheme ", words)
 	assert.Contains(t, words, "mostly single unreadable sectors")
 }

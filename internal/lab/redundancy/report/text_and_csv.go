@@ -303,8 +303,6 @@ func writeSchemeCSV(part string, s *result.SchemeResult, put csvRowWriter) {
 
 	put(part, name, "", "space", s.Space.Ratio, "ratio")
 	put(part, name, "mixed sizes", "space", s.MixedOverhead, "ratio")
-	put(part, name, "synced writes without page cache", "p50", s.Synced.Seconds, "s")
-	put(part, name, "synced writes without page cache", "disk I/O per byte", s.Synced.DiskPerByte, "ratio")
 	put(part, name, "", "stored", float64(s.Space.StoredBytes), "bytes")
 	put(part, name, "", "encoding time", s.Space.EncodeSeconds, "s")
 	for i, f := range []result.SmallFileCost{s.Small, s.Logs} {

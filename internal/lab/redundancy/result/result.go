@@ -124,8 +124,6 @@ type SchemeResult struct {
 
 	// MixedOverhead is the storage overhead of files with log-normal sizes, or 0.
 	MixedOverhead float64 `json:"mixedOverhead"`
-	// Synced is the cost of small synced writes. It is zero if the scheme does not support them.
-	Synced SyncedWrites `json:"synced,omitzero"`
 
 	Space  Space         `json:"space"`
 	Write  Workload      `json:"write,omitzero"` // writes on the healthy cluster, including parity encoding
@@ -202,17 +200,6 @@ const (
 // CountMixedFiles returns the number of files of mixed sizes. Together they are about as large as
 // the data set, up to 300 files.
 func (s Setup) CountMixedFiles() int { return int(min(300, 1+s.DataBytes/(90<<10))) }
-
-// SyncedWriteBytes is the size of each small synced write.
-const SyncedWriteBytes = 4 << 10
-
-// SyncedWrites is the cost of appending SyncedWriteBytes to an open file and calling hsync. The
-// emulated disks have no page cache, so it overstates the cost on plain volumes.
-type SyncedWrites struct {
-	Seconds     float64  `json:"seconds"`     // median latency
-	DiskPerByte float64  `json:"diskPerByte"` // bytes read from and written to disks, per user byte
-	Strain      HostLoad `json:"strain"`
-}
 
 // SmallFileCost is the final storage cost of small files or logs. Ratio is 0 if not measured.
 type SmallFileCost struct {

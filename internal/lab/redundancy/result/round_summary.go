@@ -41,7 +41,6 @@ func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
 	var errs []string
 	var spaces []Space
 	var mixed []float64
-	var synced []SyncedWrites
 	var small, logs []SmallFileCost
 	for _, round := range rounds {
 		summary.Seconds += round.Seconds
@@ -55,9 +54,6 @@ func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
 		}
 		if round.MixedOverhead > 0 {
 			mixed = append(mixed, round.MixedOverhead)
-		}
-		if round.Synced.Seconds > 0 {
-			synced = append(synced, round.Synced)
 		}
 		if round.Logs.Ratio > 0 {
 			small = append(small, round.Small)
@@ -80,11 +76,6 @@ func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
 	summary.Rebuild = medianOfRepairRounds(rounds, func(s *SchemeResult) Repair { return s.Rebuild })
 	summary.Space = medianOfEachField(spaces)
 	summary.MixedOverhead = Median(mixed)
-
-	synced = dropOverloadedSamples(synced, func(s SyncedWrites) bool { return s.Strain.Busy })
-	summary.Synced = medianOfEachField(synced)
-	summary.Synced.Strain.Busy = len(synced) > 0 && synced[0].Strain.Busy
-
 	summary.Small = medianOfEachField(small)
 	summary.Logs = medianOfEachField(logs)
 	summary.Write = medianOfWorkloadRounds(rounds, func(s *SchemeResult) *Workload { return &s.Write })
