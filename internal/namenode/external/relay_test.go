@@ -317,7 +317,6 @@ func TestWriteWithoutStorageIDGoesToTheOnlyPossibleDataNode(t *testing.T) {
 	require.NoError(t, f.call(q).Err())
 }
 
-// A reader takes a block for empty if no DataNode has it.
 // askVisibleLength asks the relay for the length of a block, and returns the error.
 func (f *fixture) askVisibleLength(b dfs.Block) error {
 	req := &hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(f.file.PoolID, b)}
@@ -327,6 +326,7 @@ func (f *fixture) askVisibleLength(b dfs.Block) error {
 	return err
 }
 
+// A reader takes a block for empty if no DataNode has it.
 func TestMissingReplicaIsReportedOnlyIfAllDataNodesAgree(t *testing.T) {
 	f := newFixture(t, 100)
 	newer := f.file.Block
