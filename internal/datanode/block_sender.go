@@ -169,8 +169,8 @@ func (dn *DataNode) openOrReconstructBlock(req *datatransfer.ReadRequest) (block
 func (dn *DataNode) redirectToNewerVersion(req *datatransfer.ReadRequest) error {
 	req.Block.GenStamp &^= protocol.NewerVersionFlag
 	if !req.NoChecksums {
-		return dfs.Errorf(dfs.Unavailable, "only a newer version of %s exists, because the edits that "+
-			"changed it are lost; -get -ignoreCrc reads it", req.Block.ID)
+		return dfs.Errorf(dfs.Unavailable, "only a newer version of %s exists, which does not match "+
+			"the namespace; -get -ignoreCrc reads it", req.Block.ID)
 	}
 
 	replica, err := dn.state.store.Lookup(req.Block.ID)

@@ -87,7 +87,7 @@ func (n *NameNode) addNewerVersionAdvice(list health.Problems, stats *blockmanag
 	unreadable := []health.Code{health.BlocksMissing, health.BlocksAtRisk, health.BlocksRecoveryWaiting}
 	for i := range list {
 		if slices.Contains(unreadable, list[i].Code) {
-			list[i].Remedy = "Edits have been lost, so DataNodes may have only a newer version of a block. " +
+			list[i].Remedy = "DataNodes may have only a newer version of a block than the NameNode knows. " +
 				"If fs fsck / names such files, save them with fs -get -ignoreCrc. " + list[i].Remedy
 		}
 	}

@@ -74,7 +74,7 @@ type BlockHealth struct {
 }
 
 // NewerReplica is a replica that was appended to, truncated or recovered after the last edit that
-// the NameNode has of its block.
+// the NameNode has of its block. A block file that has grown for another reason looks the same.
 type NewerReplica struct {
 	dfs.ReplicaLoc
 	GenStamp dfs.GenStamp

@@ -16,8 +16,9 @@ import (
 // Neither kind counts as live or is copied. But they may be all that is left of the block, so fsck
 // names them, and a reader that declines checksums may have them; see protocol.NewerVersionFlag.
 
-// ListNewerReplicas returns the replicas of the replicated block b that lost edits have changed.
-// The oldest version, which has the fewest changes, comes first, and within it the longest replica.
+// ListNewerReplicas returns the replicas of the replicated block b that have a newer generation
+// stamp, or are longer. The latter may also have grown without any edit. The oldest version, which
+// has the fewest changes, comes first, and within it the longest replica.
 func (m *Manager) ListNewerReplicas(b dfs.Block) (list []protocol.NewerReplica) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

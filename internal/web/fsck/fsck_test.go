@@ -200,6 +200,16 @@ func TestReportSaysWhyBlocksWait(t *testing.T) {
 	require.Contains(t, runFsck(s, "ugi=root&blockId="+b.ID.String()), "Waiting for repair: the repair is queued\n")
 }
 
+func TestLongerReplicaIsNotBlamedOnLostEdits(t *testing.T) {
+	b := newBlockHealth(5, 100, 1, nil)
+	b.Newer = []protocol.NewerReplica{{ReplicaLoc: liveReplicas(1)[0].ReplicaLoc, GenStamp: b.GenStamp, Length: 108}}
+	s := newSampleSource(false)
+	s.files = append(s.files, newFileHealth("/grown", dfs.PolicyHot, b))
+
+	require.Contains(t, runFsck(s, "ugi=root&path=%2F"), "a longer replica of "+b.ID.String()+
+		", with 108 bytes instead of 100. Either the edits of an append are lost, or the block file was changed.")
+}
+
 func TestProtectionOfEachFileBeginsALine(t *testing.T) {
 	s := newSampleSource(true)
 	report := runFsck(s, "ugi=root&path=%2F&protection=1")

@@ -162,9 +162,16 @@ func (c *checker) reportNewerVersions(file *protocol.FileHealth) {
 			continue
 		}
 
+		// Only a NameNode issues generation stamps, but anyone can lengthen a block file.
 		newer := &block.Newer[0]
-		c.printWarning("%s: DataNode %s has a newer version of %s, with %d bytes instead of %d, "+
-			"because the edits that changed it are lost. -delete spares the file. "+
+		finding := "a newer version of %s, with %d bytes instead of %d, and a generation stamp " +
+			"that the NameNode does not know"
+		if newer.GenStamp == block.GenStamp {
+			finding = "a longer replica of %s, with %d bytes instead of %d. Either the edits of an " +
+				"append are lost, or the block file was changed"
+		}
+
+		c.printWarning("%s: DataNode %s has "+finding+". -delete spares the file. "+
 			"To save the file as far as the NameNode knows it, run: fs -get -ignoreCrc %s\n",
 			file.Path, newer.Node.TransferAddr(), block.ID, newer.Length, block.Length, shellquote.Quote(file.Path))
 	}
