@@ -338,6 +338,33 @@ func TestDeletionIsRefusedIfTheNameNodeHasVanished(t *testing.T) {
 	}
 }
 
+// The report makes the NameNode repeat its command.
+func TestReplicaIsReportedAgainAfterARefusedDeletion(t *testing.T) {
+	runCopyTest(t, func(c *copyTest) {
+		c.start(protocol.NameCopyFollow)
+		finalized := c.storeReplica()
+		open, err := c.n.state.store.Create(blockstore.CreateOptions{Block: newBlockWithUniqueID()})
+		require.NoError(c, err)
+		require.NoError(c, open.Close())
+		c.settle()
+
+		c.nn.stop()
+		c.nn.updateStateAndWakeWaiters(func() { c.nn.events = nil })
+		require.False(c, c.deleteReplica(finalized))
+		require.False(c, c.deleteReplica(open.Block()))
+		c.nn.serve(c.T, c.nn.addr)
+		c.settle()
+
+		var reported []dfs.BlockID
+		c.nn.updateStateAndWakeWaiters(func() {
+			for _, event := range c.nn.events {
+				reported = append(reported, event.Block.ID)
+			}
+		})
+		require.ElementsMatch(c, []dfs.BlockID{finalized.ID, open.Block().ID}, reported)
+	})
+}
+
 func TestQuarantineSweepWaitsForTheCopy(t *testing.T) {
 	runCopyTest(t, func(c *copyTest) {
 		c.start(protocol.NameCopyFollow)

@@ -130,9 +130,16 @@ func (dn *DataNode) reportUndeletedReplica(kept blockstore.Replica, b dfs.Block)
 // behind it. If it returns an error, the command is refused.
 func (dn *DataNode) awaitNameCopy(s *session, epoch uint64, cmd protocol.Command) error {
 	err := dn.follower.awaitPass(dn.ctx, s, epoch)
-	if err != nil {
-		for _, b := range cmd.Blocks {
-			dn.cfg.OnRefusal(b.ID)
+	if err == nil {
+		return nil
+	}
+
+	// The NameNode has forgotten the replicas of a deleted block, so only a report makes it ask
+	// again. The digests would reveal only the healthy, finalized ones, and ever more slowly.
+	for _, b := range cmd.Blocks {
+		dn.cfg.OnRefusal(b.ID)
+		if kept, err := dn.state.store.LookupAsReported(dfs.Block{ID: b.ID}); err == nil {
+			dn.reportReplicaEvent(protocol.EventFinalized, kept.Block, kept.Storage)
 		}
 	}
 	return err
