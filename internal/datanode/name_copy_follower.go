@@ -38,6 +38,8 @@ const (
 
 	// maxDeletionDelay is how long a deletion of replicas waits for the copy.
 	maxDeletionDelay = 5 * time.Second
+	// maxRefusalPeriod is how long deletions are refused because the copy does not catch up.
+	maxRefusalPeriod = 30 * time.Second
 	// nameNodeProbeTimeout is how long the NameNode then has to show that it is still there.
 	nameNodeProbeTimeout = 2 * time.Second
 	// followerStopTimeout limits how long a blocked copy can delay a shutdown.
@@ -75,6 +77,8 @@ type follower struct {
 	command       receivedCommand
 	isCommandNew  bool         // run has not seen the command yet
 	awaitedPass   *awaitedPass // nil unless a deletion waits for the next pass
+	withdrawnAt   time.Time    // when a command last ended the following
+	refusingSince time.Time    // when the first deletion of a series missed its pass, or zero
 }
 
 // receivedCommand is a NameNode's command, with the report to which it responds.
@@ -137,11 +141,16 @@ func (f *follower) takeReport() protocol.NameCopyReport {
 func (f *follower) acceptCommand(command receivedCommand, fromActive bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
+	wasFollowing := f.command.Action == protocol.NameCopyFollow
 	switch {
 	case fromActive:
 		f.command, f.isCommandNew = command, true
 	case f.command.from == command.from:
 		f.command = receivedCommand{}
+	}
+	if wasFollowing && f.command.Action != protocol.NameCopyFollow {
+		f.withdrawnAt = time.Now()
 	}
 	signalWithoutBlocking(f.wake)
 }
@@ -157,21 +166,61 @@ func (f *follower) noteVolumeChange() {
 	signalWithoutBlocking(f.wake)
 }
 
-var errNameNodeVanished = errors.New("the NameNode has vanished before its edits were copied")
+var errCopyIsBehind = errors.New("the copy of the namespace may lack the edits behind this deletion")
 
 // awaitPass must precede a deletion that the NameNode of the given epoch has asked for. Were the
 // NameNode's disk lost, a copy without the deleting edit would bring back a file without its blocks.
 // If that file has just been replaced, both versions would be gone.
 //
 // A pass that begins now gets every edit that was durable when the NameNode decided. If it fails or
-// is slow, the deletion may still go ahead while the NameNode is there. Otherwise a bad disk would
-// keep all others from being freed.
+// is slow, the deletion is refused, because a NameNode that responds may still have lost its disk.
+// After maxRefusalPeriod, a response is enough. Otherwise a bad disk would keep all others from
+// being freed.
 func (f *follower) awaitPass(ctx context.Context, s *session, epoch uint64) error {
+	isSafe := !f.guardsDeletions() || f.requestPass(ctx, maxDeletionDelay)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+
 	f.mu.Lock()
-	if f.command.Action != protocol.NameCopyFollow || f.report.Err != "" {
-		f.mu.Unlock()
+	if isSafe {
+		f.refusingSince = time.Time{}
+	} else if f.refusingSince.IsZero() {
+		f.refusingSince = time.Now()
+	}
+	refusingSince := f.refusingSince
+	f.mu.Unlock()
+
+	if isSafe {
 		return nil
 	}
+	if time.Since(refusingSince) < maxRefusalPeriod {
+		return errCopyIsBehind
+	}
+
+	// A machine that has lost power breaks no connection, so a slow pass proves nothing either way.
+	ctx, cancel := context.WithTimeout(ctx, nameNodeProbeTimeout)
+	defer cancel()
+	reply, err := s.nn.Handshake(ctx, &control.HandshakeRequest{SoftwareVersion: SoftwareVersion})
+	if err != nil || reply.Epoch != epoch {
+		return errCopyIsBehind
+	}
+	return nil
+}
+
+// guardsDeletions reports whether a deletion needs a pass. The NameNode holds none back for a
+// follower, not even in the response with which it withdraws the command to follow.
+func (f *follower) guardsDeletions() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	follows := f.command.Action == protocol.NameCopyFollow
+	hasJustFollowed := time.Since(f.withdrawnAt) < maxDeletionDelay
+	return (follows || hasJustFollowed) && f.report.Err == ""
+}
+
+// requestPass begins a pass, and reports whether it has made the copy current within the timeout.
+func (f *follower) requestPass(ctx context.Context, timeout time.Duration) bool {
+	f.mu.Lock()
 	if f.awaitedPass == nil {
 		f.awaitedPass = &awaitedPass{done: make(chan struct{})}
 	}
@@ -181,22 +230,11 @@ func (f *follower) awaitPass(ctx context.Context, s *session, epoch uint64) erro
 	signalWithoutBlocking(f.wake)
 	select {
 	case <-pass.done:
-		if pass.isCurrent {
-			return nil
-		}
-	case <-time.After(maxDeletionDelay):
+		return pass.isCurrent
+	case <-time.After(timeout):
 	case <-ctx.Done():
-		return ctx.Err()
 	}
-
-	// A machine that has lost power breaks no connection, so a slow pass proves nothing either way.
-	ctx, cancel := context.WithTimeout(ctx, nameNodeProbeTimeout)
-	defer cancel()
-	reply, err := s.nn.Handshake(ctx, &control.HandshakeRequest{SoftwareVersion: SoftwareVersion})
-	if err != nil || reply.Epoch != epoch {
-		return errNameNodeVanished
-	}
-	return nil
+	return false
 }
 
 // run looks after the copies until the DataNode stops.

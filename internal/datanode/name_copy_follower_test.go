@@ -155,7 +155,7 @@ func TestStalledCopyFailsNoVolume(t *testing.T) {
 		c.cfg.Timeouts.Disk = 20 * time.Second
 		c.start(protocol.NameCopyFollow)
 		resume := c.stallCopy()
-		require.True(c, c.deleteReplica(c.storeReplica()), "the NameNode is still there")
+		c.names.logEdit(10)
 
 		c.advance(nameCopyStallTimeout + 10*time.Second)
 		require.Contains(c, c.report().Err, "stalled")
@@ -333,9 +333,54 @@ func TestDeletionIsRefusedIfTheNameNodeHasVanished(t *testing.T) {
 				b := c.storeReplica()
 				vanish(c)
 				require.False(c, c.deleteReplica(b))
+
+				c.advance(maxRefusalPeriod)
+				require.False(c, c.deleteReplica(b))
 			})
 		})
 	}
+}
+
+func TestDeletionIsRefusedForALimitedTimeIfThePassFails(t *testing.T) {
+	for name, fail := range map[string]func(*copyTest){
+		"source fails":       func(c *copyTest) { c.names.setReadError(syscall.EIO) },
+		"source hangs":       func(c *copyTest) { c.names.setReadError(errHang) },
+		"source unavailable": func(c *copyTest) { c.names.setReadError(dfs.Errorf(dfs.Unavailable, "stalled")) },
+		"copy stalls":        func(c *copyTest) { c.stallCopy() },
+		"command withdrawn": func(c *copyTest) {
+			c.nn.updateStateAndWakeWaiters(func() { c.nn.nameCopyCommand = protocol.NameCopyCommand{} })
+			c.n.TriggerHeartbeat()
+			c.advance(passInterval)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runCopyTest(t, func(c *copyTest) {
+				c.start(protocol.NameCopyFollow)
+				b := c.storeReplica()
+				fail(c)
+				require.False(c, c.deleteReplica(b))
+
+				c.advance(maxRefusalPeriod)
+				require.True(c, c.deleteReplica(b))
+			})
+		})
+	}
+}
+
+func TestEachFailureOfTheSourceHasItsOwnRefusalPeriod(t *testing.T) {
+	runCopyTest(t, func(c *copyTest) {
+		c.start(protocol.NameCopyFollow)
+		for range 2 {
+			b := c.storeReplica()
+			c.names.setReadError(syscall.EIO)
+			require.False(c, c.deleteReplica(b))
+
+			c.names.setReadError(nil)
+			c.settle()
+			require.True(c, c.deleteReplica(b))
+			c.advance(maxRefusalPeriod)
+		}
+	})
 }
 
 // The report makes the NameNode repeat its command.
