@@ -217,7 +217,10 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 	reply := new(control.HeartbeatReply)
 	nn.updateStateAndWakeWaiters(func() {
 		reply.Active, reply.Epoch = !nn.standby, nn.epoch
-		reply.TxID, reply.NameCopy = nn.txID, nn.nameCopyCommand
+		reply.TxID = nn.txID
+		if q.NameCopy.CanFollow {
+			reply.NameCopy = nn.nameCopyCommand
+		}
 		reply.Upgrade = cmp.Or(nn.upgrade, &control.UpgradeStatus{})
 		reply.Level = cmp.Or(nn.level, feature.Latest)
 		nn.heartbeats++

@@ -42,6 +42,8 @@ const (
 	maxRefusalPeriod = 30 * time.Second
 	// nameNodeProbeTimeout is how long the NameNode then has to show that it is still there.
 	nameNodeProbeTimeout = 2 * time.Second
+	// lastPassTimeout limits how long a clean stop waits for its update of the copy.
+	lastPassTimeout = 2 * time.Second
 	// followerStopTimeout limits how long a blocked copy can delay a shutdown.
 	followerStopTimeout = 2 * time.Second
 )
@@ -51,12 +53,17 @@ const (
 //
 //	heartbeat   takeReport, acceptCommand
 //	deletion    awaitPass
+//	clean stop  DataNode.UpdateNameCopy
 //	run         scan the volumes -- execute the command -- pass -- start a job -- publish the report
 //	job         verify the copy, or fetch a newer image; at most one at a time, beside the passes
 type follower struct {
 	dn      *DataNode
 	wake    chan struct{} // capacity 1
 	stopped chan struct{} // closed when run has returned; nil if it was never started
+	// roleKnown is closed, by markRoleKnown, when a NameNode has first responded to a report that
+	// offers to follow, or when there is no volume to offer.
+	roleKnown     chan struct{}
+	markRoleKnown func()
 
 	// These fields are owned by run.
 	inventory
@@ -76,7 +83,7 @@ type follower struct {
 	wasAskedEarly bool // a heartbeat has gone out before the first report was ready
 	command       receivedCommand
 	isCommandNew  bool         // run has not seen the command yet
-	awaitedPass   *awaitedPass // nil unless a deletion waits for the next pass
+	awaitedPass   *awaitedPass // nil unless a deletion or a stop waits for the next pass
 	withdrawnAt   time.Time    // when a command last ended the following
 	refusingSince time.Time    // when the first deletion of a series missed its pass, or zero
 }
@@ -88,7 +95,7 @@ type receivedCommand struct {
 	reported protocol.NameCopyReport
 }
 
-// awaitedPass reports the outcome of a pass to the deletions that wait for it.
+// awaitedPass reports the outcome of a pass to the callers of requestPass.
 type awaitedPass struct {
 	done      chan struct{}
 	isCurrent bool // set before done is closed
@@ -107,7 +114,14 @@ type openCopy struct {
 }
 
 func newFollower(dn *DataNode) *follower {
-	return &follower{dn: dn, wake: make(chan struct{}, 1), diskFailedAt: map[string]time.Time{}}
+	roleKnown := make(chan struct{})
+	return &follower{
+		dn:            dn,
+		wake:          make(chan struct{}, 1),
+		roleKnown:     roleKnown,
+		markRoleKnown: sync.OnceFunc(func() { close(roleKnown) }),
+		diskFailedAt:  map[string]time.Time{},
+	}
 }
 
 // start starts the follower's goroutine. The block store must be open.
@@ -151,6 +165,10 @@ func (f *follower) acceptCommand(command receivedCommand, fromActive bool) {
 	}
 	if wasFollowing && f.command.Action != protocol.NameCopyFollow {
 		f.withdrawnAt = time.Now()
+	}
+
+	if command.reported.CanFollow {
+		f.markRoleKnown()
 	}
 	signalWithoutBlocking(f.wake)
 }
@@ -235,6 +253,37 @@ func (f *follower) requestPass(ctx context.Context, timeout time.Duration) bool 
 	case <-ctx.Done():
 	}
 	return false
+}
+
+// UpdateNameCopy brings a follower's copy of the namespace up to date, for at most lastPassTimeout.
+// A clean stop calls it before ReportShutdown, after which the NameNode chooses another follower.
+func (dn *DataNode) UpdateNameCopy() {
+	if dn.ctx.Err() != nil || !slices.ContainsFunc(dn.sessions, (*session).isRegistered) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(dn.ctx, lastPassTimeout)
+	defer cancel()
+
+	// A cluster that has run only a short job may stop before its first command has arrived.
+	f := dn.follower
+	select {
+	case <-f.roleKnown:
+	case <-ctx.Done():
+		return
+	}
+
+	f.mu.Lock()
+	command := f.command
+	f.mu.Unlock()
+	if command.Action != protocol.NameCopyFollow {
+		return
+	}
+
+	// A machine that is gone refuses no connection, so the pass would use up its time.
+	isNameNodeGone := command.from.isResponseOverdueBy(lastPassTimeout)
+	if isNameNodeGone || !f.requestPass(ctx, lastPassTimeout) {
+		dn.cfg.Log.Info("stopping without a last update of the copy of the namespace")
+	}
 }
 
 // run looks after the copies until the DataNode stops.
@@ -323,6 +372,9 @@ func (f *follower) publishReport() {
 		report.Err = f.failure.Error()
 	}
 	report.SetAside = f.summarizeSetAsideCopies()
+	if !report.CanFollow {
+		f.markRoleKnown()
+	}
 
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"context"
 	"fmt"
 	"syscall"
 	"testing"
@@ -421,6 +422,73 @@ func TestQuarantineSweepWaitsForTheCopy(t *testing.T) {
 		require.NoError(c, err)
 		c.requireCopies("/d1 4")
 	})
+}
+
+func TestCleanStopUpdatesTheCopy(t *testing.T) {
+	for name, onArray := range map[string]bool{"plain": false, "array": true} {
+		t.Run(name, func(t *testing.T) {
+			runCopyTest(t, func(c *copyTest) {
+				if onArray {
+					c.useOnlyAnArray()
+				}
+				c.start(protocol.NameCopyFollow)
+				c.names.logEdit(10)
+				c.n.UpdateNameCopy()
+
+				listed, err := c.startWithoutNameNode().ListNameCopies(c.Context(), nil)
+				require.NoError(c, err)
+				require.Equal(c, dfs.TxID(4), listed.Copies[0].TxID)
+			})
+		})
+	}
+}
+
+func TestCleanStopWaitsForTheFirstCommand(t *testing.T) {
+	runCopyTest(t, func(c *copyTest) {
+		c.nn.updateStateAndWakeWaiters(func() { c.nn.nameCopyCommand = followCommand })
+
+		// The first heartbeat goes out while the follower still reads its volumes.
+		c.names.copyTo(c.mem, copyPath("/d1"))
+		c.names.logEdit(10)
+		slow, cancel := context.WithTimeout(c.Context(), lastPassTimeout/2)
+		defer cancel()
+		c.injectIntoCopy(faultfs.Open, faultfs.Fault{Stall: slow.Done()})
+		c.n = startTestDataNode(c.T, c.cfg)
+
+		c.n.UpdateNameCopy()
+		c.requireCopies("/d1 4")
+	})
+}
+
+func TestLastUpdateOfTheCopyHasATimeLimit(t *testing.T) {
+	for name, test := range map[string]struct {
+		fail func(*copyTest)
+		want time.Duration
+	}{
+		"no follower":      {func(c *copyTest) { c.sendCommand(protocol.NameCopyCommand{}) }, 0},
+		"NameNode stopped": {func(c *copyTest) { c.nn.stop() }, 0},
+		"NameNode long gone": {func(c *copyTest) {
+			c.stallCopy() // stands for a pass that waits for a connection
+			c.names.logEdit(10)
+			c.settle()
+			c.nn.stop()
+			c.advance(10 * time.Second)
+		}, 0},
+		"NameNode hangs": {func(c *copyTest) { c.names.setReadError(errHang) }, lastPassTimeout},
+		"copy stalls":    {func(c *copyTest) { c.stallCopy() }, lastPassTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runCopyTest(t, func(c *copyTest) {
+				c.start(protocol.NameCopyFollow)
+				test.fail(c)
+				c.names.logEdit(10)
+
+				begun := time.Now()
+				c.n.UpdateNameCopy()
+				require.Equal(c, test.want, time.Since(begun).Round(time.Second))
+			})
+		})
+	}
 }
 
 // startWithoutNameNode stops both servers, and starts only the DataNode again.

@@ -404,10 +404,13 @@ func (s *session) handleHeartbeatReply(
 }
 
 // isResponseOverdue reports whether no heartbeat has succeeded for two intervals.
-func (s *session) isResponseOverdue() bool {
+func (s *session) isResponseOverdue() bool { return s.isResponseOverdueBy(0) }
+
+// isResponseOverdueBy reports whether a response has been overdue for longer than margin.
+func (s *session) isResponseOverdueBy(margin time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Since(s.lastResponse) > 2*s.heartbeatInterval
+	return time.Since(s.lastResponse) > 2*s.heartbeatInterval+margin
 }
 
 // epochIfOldCommandsDone returns the newest NameNode epoch once all replica deletions requested by

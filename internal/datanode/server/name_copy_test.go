@@ -1,8 +1,10 @@
 package server
 
 import (
+	"context"
 	"io"
 	"path"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +15,8 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/datanode"
 	"redoubt/internal/namecopy"
+	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
@@ -99,6 +103,58 @@ func TestRestoreAdviceNamesOnlyLastingAddress(t *testing.T) {
 			require.ErrorContains(t, s.Err(), want)
 			require.ErrorContains(t, s.Err(), "with the NameNode's settings, such as --name-dir")
 			require.ErrorContains(t, s.Err(), "Other DataNodes may have newer copies")
+		})
+	}
+}
+
+// followedNameNode commands its DataNode to follow, and counts the passes.
+type followedNameNode struct {
+	fakeNameNode
+	control.NameCopies
+	passes atomic.Int64
+}
+
+func (nn *followedNameNode) Heartbeat(context.Context, *control.HeartbeatRequest) (*control.HeartbeatReply, error) {
+	follow := protocol.NameCopyCommand{Action: protocol.NameCopyFollow}
+	return &control.HeartbeatReply{Active: true, Level: feature.Latest, NameCopy: follow}, nil
+}
+
+func (nn *followedNameNode) ListNameCopies(
+	context.Context, *control.ListNameCopiesRequest,
+) (*control.ListNameCopiesReply, error) {
+	nn.passes.Add(1)
+	return &control.ListNameCopiesReply{}, nil
+}
+
+func TestEveryCleanStopBeginsWithAPass(t *testing.T) {
+	for name, stop := range map[string]func(*Server){
+		"signal":           func(s *Server) { _ = s.Close() }, // Close never fails
+		"shutdownDatanode": func(s *Server) { s.beginShutdown(false) },
+		"upgrade":          func(s *Server) { s.beginShutdown(true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const nameNodeAddr = "127.0.0.1:8020"
+				host := simnet.NewNetwork(0, 1, nil).NewHost("127.0.0.1")
+				l, err := host.Listen(t.Context(), nameNodeAddr)
+				require.NoError(t, err)
+				nn, nameNode := &followedNameNode{}, &hadooprpc.Server{}
+				control.HandleNameNodeProtocol(nameNode, nn)
+				go func() { _ = nameNode.Serve(l) }() // it ends when the test closes the server
+				defer nameNode.Close()
+
+				s, err := Start(t.Context(), Config{HTTP: "-", Listen: host.Listen, DataNode: datanode.Config{
+					FS: vfs.NewMem(), Volumes: []blockstore.VolumeConfig{{Dir: "/d1"}},
+					NameNodes: []string{nameNodeAddr}, Dial: host.Dial,
+				}})
+				require.NoError(t, err)
+				time.Sleep(1500 * time.Millisecond) // between two regular passes
+
+				before := nn.passes.Load()
+				stop(s)
+				<-s.Done()
+				require.Equal(t, before+1, nn.passes.Load())
+			})
 		})
 	}
 }

@@ -343,9 +343,11 @@ func (s *Server) HTTPAddr() net.Addr { return s.webAddr }
 // HTTPSAddr returns the address of the HTTPS port, or nil if there is none.
 func (s *Server) HTTPSAddr() net.Addr { return s.tlsAddr }
 
-// drainHTTPRequests begins a clean stop: the NameNodes stop redirecting to this DataNode, and its
-// WebHDFS requests get a few seconds to finish. They may need its replicas, so it keeps running.
-func (s *Server) drainHTTPRequests() {
+// prepareCleanStop updates the copy of the namespace. Then the NameNodes stop redirecting to this
+// DataNode, and its WebHDFS requests get a few seconds to finish. They may need its replicas, so it
+// keeps running.
+func (s *Server) prepareCleanStop() {
+	s.dn.UpdateNameCopy()
 	if s.web == nil {
 		return
 	}
@@ -356,7 +358,7 @@ func (s *Server) drainHTTPRequests() {
 // beginShutdown stops the DataNode in the background, at an administrator's request.
 func (s *Server) beginShutdown(forUpgrade bool) {
 	s.wg.Go(func() {
-		s.drainHTTPRequests()
+		s.prepareCleanStop()
 		if forUpgrade {
 			s.dn.ShutdownForUpgrade()
 		} else {
@@ -365,10 +367,10 @@ func (s *Server) beginShutdown(forUpgrade bool) {
 	})
 }
 
-// Close gives HTTP requests a few seconds to finish, stops the DataNode and waits for all its
-// goroutines.
+// Close updates the copy of the namespace, gives HTTP requests a few seconds to finish, stops the
+// DataNode and waits for all its goroutines.
 func (s *Server) Close() error {
-	s.drainHTTPRequests()
+	s.prepareCleanStop()
 	err := s.dn.Close()
 	<-s.end.Done()
 	return err
