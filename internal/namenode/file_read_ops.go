@@ -665,10 +665,11 @@ func (r *request) auditWithStatus(err error, cmd, path string) {
 	}
 }
 
-// describeAwaitedMembers names the members of a pipeline that are absent or stale.
+// describeAwaitedMembers names the members of a pipeline that are absent or stale. If the edit log
+// names none, they can be any DataNodes.
 func describeAwaitedMembers(evidence *blockmanager.RecoveryEvidence) string {
 	if len(evidence.Awaited) == 0 {
-		return "the DataNodes that have not reported"
+		return "the block reports of all DataNodes"
 	}
 	return strings.Join(evidence.Awaited, ", ")
 }

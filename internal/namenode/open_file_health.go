@@ -96,8 +96,8 @@ func (n *NameNode) addOpenFileProblems(list *health.Problems) {
 	list.AddCount(health.BlocksRecoveryWaiting, health.Critical, counts.waiting,
 		"file stays open, because its lease recovery is waiting for a DataNode",
 		"files stay open, because their lease recoveries are waiting for DataNodes",
-		"Start the DataNodes that fs fsck / names, with all their disks mounted. "+
-			"If they are lost, run fs debug forceRecoverLease.")
+		"Start every DataNode that is not running, and check that all their disks are mounted. "+
+			"To list the files, run fs fsck /. If those DataNodes or disks are lost, run fs debug forceRecoverLease.")
 	list.AddCount(health.BlocksAtRisk, health.Critical, counts.unavailable,
 		"open file can't be read, because its last block needs DataNodes or disks that are down",
 		"open files can't be read, because their last blocks need DataNodes or disks that are down",

@@ -106,6 +106,7 @@ func (m *Manager) collectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
 
 	isPlaceholder := func(member blockrecovery.Member) bool { return member.Node == "" }
 	evidence.Pipeline = slices.DeleteFunc(slices.Clone(b.Pipeline), isPlaceholder)
+	isLogged := len(evidence.Pipeline) > 0
 	hasUnlisted := len(evidence.Pipeline) < len(b.Pipeline)
 	for _, replica := range m.upToDateOpenReplicas(open) { // a DataNode may be about to join the pipeline
 		mayBeMember := b.Pipeline == nil || (replica.reported && replica.genStamp >= b.GenStamp)
@@ -118,23 +119,42 @@ func (m *Manager) collectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
 		m.addMemberToEvidence(evidence, open, member)
 	}
 
-	evidence.Unlisted = hasUnlisted && len(evidence.Pipeline) < b.Replication
-	if b.Pipeline == nil && len(evidence.Pipeline) < b.Replication {
-		// The others may be any DataNode, including one that has reported no replica.
-		evidence.Pipeline = nil
-		evidence.Empty += min(1, len(m.registry.live))
-		isOverdue := m.isStale(nil) && m.registry.haveAllNodesSentBlockReports()
-		evidence.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: isOverdue})
-	}
-
-	// While members are unknown, those that respond need not have the synced bytes.
-	if b.Unsynced > 0 && evidence.Pipeline != nil && !hasUnlisted {
+	if b.Unsynced > 0 {
 		evidence.Flushed = b.Length
 		evidence.Block.Length -= b.Unsynced
 	}
 
+	// A replica that the edit log does not name need not exist, as in a cluster with fewer
+	// DataNodes than replicas. It is awaited only until every DataNode has had time to report.
+	if mayLackReplicas := len(evidence.Pipeline) < b.Replication; mayLackReplicas && (hasUnlisted || !isLogged) {
+		isOverdue := m.isStale(nil) && m.registry.haveAllNodesSentBlockReports()
+		if isLogged {
+			evidence.Unlisted = !isOverdue
+		} else {
+			m.addUnknownMembersToEvidence(evidence, isOverdue)
+		}
+	}
+
 	evidence.EmptyWitnesses = m.chooseEmptyWitnesses(evidence, open)
 	return evidence
+}
+
+// addUnknownMembersToEvidence accounts for a pipeline of which the edit log names no member. Any
+// DataNode may be one, including one that has reported no replica. The replicas that are known may
+// then lack synced bytes, so their length is unproven.
+func (m *Manager) addUnknownMembersToEvidence(evidence *RecoveryEvidence, isOverdue bool) {
+	hasLiveNode := len(m.registry.live) > 0
+	evidence.Pipeline = nil
+	if hasLiveNode {
+		evidence.Empty++
+	}
+	evidence.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: isOverdue})
+
+	awaitsOnlyUnknown := len(evidence.Awaited) == 0 &&
+		blockrecovery.Decide(evidence.Evidence).Verdict == blockrecovery.Wait
+	if isOverdue && hasLiveNode && awaitsOnlyUnknown {
+		evidence.GiveUp = true
+	}
 }
 
 // chooseEmptyWitnesses returns RecoveryEvidence.EmptyWitnesses.

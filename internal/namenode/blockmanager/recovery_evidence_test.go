@@ -149,6 +149,7 @@ func TestEvidenceAboutOneMember(t *testing.T) {
 
 func TestDataNodeJoinsTheEvidenceOnceItReportsACurrentReplica(t *testing.T) {
 	w := newCluster(t, 2)
+	w.m.startTime = w.now // unlisted replicas are awaited only after a start
 	b := w.allocateBlockOn(w.nodes...)
 	members := slices.Clone(b.Pipeline)
 	b.Pipeline = b.Pipeline[:1]
@@ -267,5 +268,42 @@ func TestRecoveryAsksMemberWhoseReportPredatesAppend(t *testing.T) {
 	require.Equal(t, blockrecovery.Recover, decide())
 
 	w.reportReplica(w.nodes[0].target(0), b, dfs.ReplicaFinalized, 0, b.Length+1)
-	require.Equal(t, blockrecovery.Wait, decide(), "a report from the append proves that the replica is short")
+	require.Equal(t, blockrecovery.Lost, decide(), "a report from the append proves that the replica is short")
+}
+
+// The only replica of a block that should have three has lost bytes. Whatever the edit log says
+// about the pipeline, a flushed length does not hide the closed bytes, and no recovery waits
+// without a limit.
+func TestRecoveryNeedsNoReplicaThatNeverExisted(t *testing.T) {
+	const closed, flushed = 10, 30
+	type members = []blockrecovery.Member
+	for name, logPipeline := range map[string]func(members) members{
+		"under-replicated at the append": func(real members) members { return append(real, blockrecovery.Member{}) },
+		"unreported at the append":       func(members) members { return members{{}} },
+		"imported":                       func(members) members { return nil },
+	} {
+		for length, verdict := range map[int64]blockrecovery.Verdict{
+			closed - 1: blockrecovery.Lost,
+			closed:     blockrecovery.Recover,
+			closed + 1: blockrecovery.Recover,
+		} {
+			w := newEmptyCluster(t, testConfig)
+			n := w.addNode("", 1)
+			b := w.allocateBlockOn(n)
+			w.reportReplica(n.target(0), b.Block, dfs.ReplicaRWR, 0, length)
+			b.Pipeline, b.Replication, b.Length, b.Unsynced = logPipeline(b.Pipeline), 3, flushed, flushed-closed
+			decide := func() blockrecovery.Decision {
+				return blockrecovery.Decide(w.m.CollectRecoveryEvidence(b).Evidence)
+			}
+			if verdict == blockrecovery.Lost {
+				require.Equal(t, blockrecovery.Wait, decide().Verdict, "%s: other DataNodes may yet report", name)
+			}
+
+			w.advanceTime(w.m.cfg.Liveness.Stale)
+			w.runHeartbeatRound()
+			decision := decide()
+			require.Equal(t, verdict, decision.Verdict, "%s, with %d bytes", name, length)
+			require.Equal(t, len(b.Pipeline) < 2, decision.Unproven, "%s: only a member has the synced bytes", name)
+		}
+	}
 }

@@ -51,10 +51,10 @@ type Evidence struct {
 	Empty  int // members that have responded without a replica
 	Absent int // members that have not responded, but may do so soon
 	Stale  int // members that have been silent for too long to wait for, or whose volume has failed
-	// Unlisted is set if replicas from before an append or truncate may exist outside the pipeline.
-	// They have the logged length, but no acknowledged byte beyond it.
+	// Unlisted is set while replicas from before an append or truncate may yet be reported outside
+	// the pipeline. They have the binding length, but no acknowledged byte beyond it.
 	Unlisted bool
-	// GiveUp is set if an operator has decided not to wait for any member.
+	// GiveUp is set if an operator has decided not to wait for any member, or if none is known.
 	GiveUp bool
 }
 

@@ -185,8 +185,8 @@ func hasNewerVersion(file *protocol.FileHealth) bool {
 // waiting for DataNodes or has closed the file without them.
 func (c *checker) reportWritePipeline(file *protocol.FileHealth) {
 	if block := &file.LastBlock; block.Awaited != "" {
-		c.printWarning("%s: lease recovery is WAITING for %s. To close the file without the bytes that "+
-			"only they have, run: fs debug forceRecoverLease -path %s\n",
+		c.printWarning("%s: lease recovery is WAITING for %s. To close the file without waiting, and "+
+			"perhaps without its last bytes, run: fs debug forceRecoverLease -path %s\n",
 			file.Path, block.Awaited, shellquote.Quote(file.Path))
 	} else if block.IsUnderReplicated() {
 		c.printWarning("%s: the block under construction has %d of %d replicas. It is repaired once it "+
