@@ -331,6 +331,42 @@ func TestPeerWithCorruptRollbackImageFollowsTheOthers(t *testing.T) {
 	})
 }
 
+// A peer discards an image that it has begun to load, and must not mistake what is left for the
+// namespace of an old release.
+func TestPeerReplacesItsOnlyImageWhereverThatIsCorrupt(t *testing.T) {
+	runHATest(t, 0, func(tc *testCluster) {
+		group := tc.haCluster
+		tc.mkdir("root", "/dir", 0o755)
+		victim := group.peers[slices.IndexFunc(group.peers, func(p *haPeer) bool { return p.nn != tc.NameNode })]
+		dir := group.peerConfig(victim).NameDirs[0] + "/current"
+
+		for offset, size := 0, 1; offset < size; offset += long.CaseCount(23, 1) {
+			require.NoError(t, victim.nn.Close())
+			images, err := fsimage.ListImages(victim.fs, dir)
+			require.NoError(t, err)
+			for _, older := range images[1:] {
+				require.NoError(t, victim.fs.Remove(dir+"/"+older.Name))
+			}
+
+			name := dir + "/" + images[0].Name
+			image, err := vfs.ReadFile(victim.fs, name, 1<<20)
+			require.NoError(t, err)
+			size = len(image)
+			image[min(offset, size-1)] ^= 1
+			require.NoError(t, victim.fs.Publish(name, func(w io.Writer) error {
+				_, err := w.Write(image)
+				return err
+			}))
+
+			victim.nn, err = Start(ctx, group.peerConfig(victim))
+			require.NoError(t, err, "offset %d", offset)
+			require.Eventually(t, func() bool {
+				return victim.nn.NamespaceCounts().Directories == tc.NamespaceCounts().Directories
+			}, time.Minute, 100*time.Millisecond, "offset %d", offset)
+		}
+	})
+}
+
 // replacePeer gives a running peer a new disk. It then receives an image from after prepare.
 func (c *haTestCluster) replacePeer(peer *haPeer) {
 	tc := c.r

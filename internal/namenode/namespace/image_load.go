@@ -23,8 +23,10 @@ import (
 //	retry ... epochs   checked against all of the above
 //	digest             compared with the recorded one
 //
-// After an error the namespace has only an inaccessible root, so that it can still be queried.
+// After an error the namespace has only an inaccessible root, so that it can still be queried. It
+// keeps its feature level, because a Raft peer goes on with it until the leader has sent an image.
 func (s *State) Restore(src dfs.SectionSource) error {
+	level := s.FeatureLevel()
 	err := s.loadImage(src)
 	if err == nil && s.FeatureLevel() < feature.OldestReadable {
 		err = feature.TooOldError("the fsimage's feature level")
@@ -32,6 +34,7 @@ func (s *State) Restore(src dfs.SectionSource) error {
 	if err != nil {
 		s.reset()
 		s.tree.Format("hdfs", "supergroup", 0, 0)
+		s.raiseFeatureLevel(level)
 	}
 	return err
 }
