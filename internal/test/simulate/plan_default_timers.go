@@ -51,6 +51,7 @@ var crashingFaults = []FaultKind{
 var outageFaults = []FaultKind{
 	"power-all-datanodes", "power-cluster", "crash-in-stripe-write", "power-then-partition", "pause-all-datanodes",
 	"freeze-all-datanodes", "freeze-cluster", "disk-full-all-datanodes", "partition-client-namenode", "split-cluster",
+	"power-then-absent-volume",
 }
 
 // The operations that must succeed beside any single fault.
