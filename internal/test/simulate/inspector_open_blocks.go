@@ -145,7 +145,14 @@ func (in *Inspector) measureSurvivingBytesLocked(b *ackedBlock) (length int64) {
 		} else if slices.Contains(b.holders, n) {
 			return b.Length // an array's unsynced writes are in the DataNode's memory
 		}
-		for _, r := range in.readReplicasLocked(n, b.ID, state) {
+
+		replicas := in.readReplicasLocked(n, b.ID, state)
+		if b.unprovenBy != 0 { // a copy of the shortened block may have displaced the longer replica
+			for _, v := range in.volumeViewsLocked(n, state) {
+				replicas = append(replicas, v.readQuarantinedReplicas(b.ID)...)
+			}
+		}
+		for _, r := range replicas {
 			if r.genStamp >= b.GenStamp {
 				length = max(length, int64(len(r.data)))
 			}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"redoubt/blockstore"
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
 	"redoubt/internal/datanode"
@@ -238,6 +239,20 @@ func (v *volumeView) readReplicas(id dfs.BlockID) []diskReplica {
 		}
 	}
 	v.replicas[id] = replicas
+	return replicas
+}
+
+// readQuarantinedReplicas returns the replicas of a block that the volume has quarantined first.
+func (v *volumeView) readQuarantinedReplicas(id dfs.BlockID) (replicas []diskReplica) {
+	dir := path.Join(v.pool, blockstore.QuarantineDir)
+	data := replicaFile{path: path.Join(dir, id.String()), id: id}
+	for _, e := range v.listDir(dir) {
+		// The files keep their names, unless those are taken.
+		if meta, ok := parseReplicaPath(v.pool + "/rbw/" + e.Name); ok && meta.id == id && meta.genStamp != 0 {
+			meta.path = path.Join(dir, e.Name)
+			replicas = append(replicas, v.readReplica(data, meta))
+		}
+	}
 	return replicas
 }
 
