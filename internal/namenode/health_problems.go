@@ -88,7 +88,8 @@ func (n *NameNode) addNewerVersionAdvice(list health.Problems, stats *blockmanag
 	for i := range list {
 		if slices.Contains(unreadable, list[i].Code) {
 			list[i].Remedy = "DataNodes may have only a newer version of a block than the NameNode knows. " +
-				"If fs fsck / names such files, save them with fs -get -ignoreCrc. " + list[i].Remedy
+				"If fs fsck / names such files, save them with fs -get -ignoreCrc, " +
+				"and put them back with fs -put -f. For any other file: " + list[i].Remedy
 		}
 	}
 }

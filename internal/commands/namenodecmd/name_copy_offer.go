@@ -209,8 +209,11 @@ func (o *restoreOffer) describeLoss(choice copyChoice) string {
 			"rollback, which has deleted the blocks that were written during the upgrade", otherName)
 	case c.rollbacks > 0:
 		return fmt.Sprintf("%s. This copy has rolled an upgrade back, and %s has not", laterChanges, otherName)
+	case c.lost == 0:
+		return fmt.Sprintf("no change of %s, and gains %s. Their histories diverge after transaction %d",
+			otherName, formatChanges(c.gained), c.shared)
 	}
-	return fmt.Sprintf("%s of %s, and gains %s. The two part after transaction %d, and cannot be combined",
+	return fmt.Sprintf("%s of %s, and gains %s. Their histories diverge after transaction %d, and cannot be combined",
 		formatChanges(c.lost), otherName, formatChanges(c.gained), c.shared)
 }
 

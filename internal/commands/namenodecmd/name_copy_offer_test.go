@@ -198,7 +198,8 @@ func TestRecoverFromLeadsToOneChangeAndNotBack(t *testing.T) {
 	all := strings.Join([]string{started, older, newer}, ",")
 	out := restore(all)
 	require.Contains(t, out, fmt.Sprintf(
-		"loses: 0 changes of the name directory, and gains 1 change. The two part after transaction %d,", shared))
+		"loses: no change of the name directory, and gains 1 change. Their histories diverge after transaction %d\n",
+		shared))
 	require.Contains(t, out, "To keep the restored one, run: "+forceExitCommand)
 
 	out = runRecover("--from", all)

@@ -71,7 +71,7 @@ func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 const (
 	anyDataNode     = "HOST:PORT"
 	anyDataNodeNote = "(HOST:PORT is the IPC address of a running DataNode: rpc= in its log, with port 9867 by " +
-		"default. On its own machine, its data directory will do too. " +
+		"default. On its own machine, its data directory will do too, unless that is an array. " +
 		"To get the newest copy, list all DataNodes, separated by commas.)"
 )
 

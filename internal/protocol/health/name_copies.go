@@ -57,6 +57,8 @@ func (c *NameCopies) DescribeHeld() (phrases []string) {
 	switch {
 	case c.OnlyOne && c.Wanted == 0:
 		phrases = append(phrases, "the namespace has only one copy; copies on DataNodes are off")
+	case c.OnlyOne && len(c.Held) > 0:
+		phrases = append(phrases, "no DataNode has a current copy of the namespace")
 	case c.OnlyOne:
 		phrases = append(phrases, "the namespace has only one copy; no DataNode has a current one")
 	case c.Wanted > 0 && len(c.Held) == 0:

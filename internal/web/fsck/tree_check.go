@@ -172,6 +172,7 @@ func (c *checker) reportNewerVersions(file *protocol.FileHealth) {
 		}
 
 		c.printWarning("%s: DataNode %s has "+finding+". -delete spares the file. "+
+			"It stays unreadable until you save it, and replace it with the saved copy (fs -put -f). "+
 			"To save the file as far as the NameNode knows it, run: fs -get -ignoreCrc %s\n",
 			file.Path, newer.Node.TransferAddr(), block.ID, newer.Length, block.Length, shellquote.Quote(file.Path))
 	}
