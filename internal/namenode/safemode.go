@@ -53,6 +53,7 @@ func (n *NameNode) leaveStartupSafeModeIfReady() {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	expected := n.loadRecordedDataNodesLocked()
+	n.blocks.ExpectDataNodes(expected.Count)
 	safe, _ := n.blocks.SafeModeCounts()
 	wasStarting := n.safeMode.IsStartupSafeMode()
 	total := n.ns.Counts().Blocks

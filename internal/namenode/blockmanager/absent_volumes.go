@@ -4,6 +4,7 @@ import (
 	"maps"
 	"time"
 
+	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
 )
 
@@ -48,4 +49,23 @@ func (n *node) countAbsentReplicas() (count int64) {
 		count += v.replicas
 	}
 	return count
+}
+
+// ExpectDataNodes says how many DataNodes were live before this NameNode started.
+func (m *Manager) ExpectDataNodes(count int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.registry.expected = max(m.registry.expected, count)
+}
+
+// isAnyDiskAway reports whether a DataNode or a volume that may return is out of service, so that
+// its replicas are unknown. It visits every DataNode.
+func (r *nodeRegistry) isAnyDiskAway() bool {
+	for _, n := range r.nodes {
+		isAway := !n.Alive || n.failedVolumes > 0 || len(n.absent) > 0
+		if isAway && n.Admin != dfs.AdminDecommissioned {
+			return true
+		}
+	}
+	return len(r.nodes) < r.expected
 }

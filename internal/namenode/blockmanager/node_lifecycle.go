@@ -235,6 +235,7 @@ func (m *Manager) removeNode(n *node) {
 	n.Admin = dfs.AdminNormal
 	m.markDataNodeDead(n)
 	delete(m.registry.nodes, n.ID.UUID)
+	m.registry.expected--
 	m.registry.removeFromAddrIndexes(n)
 }
 

@@ -25,6 +25,8 @@ type nodeRegistry struct {
 	racks  map[string]*rack // racks that have at least one live DataNode
 	// oldestHeartbeat is a lower bound for silentSince of every live node.
 	oldestHeartbeat time.Time
+	// expected is the number of nodes once all that were live before the start have registered.
+	expected int
 }
 
 // hostNameKey returns the first label of a host name, in lower case.

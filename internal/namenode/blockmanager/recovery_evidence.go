@@ -124,37 +124,22 @@ func (m *Manager) collectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
 		evidence.Block.Length -= b.Unsynced
 	}
 
-	// A replica that the edit log does not name need not exist, as in a cluster with fewer
-	// DataNodes than replicas. It is awaited only until every DataNode has had time to report.
-	if mayLackReplicas := len(evidence.Pipeline) < b.Replication; mayLackReplicas && (hasUnlisted || !isLogged) {
-		isOverdue := m.isStale(nil) && m.registry.haveAllNodesSentBlockReports()
-		if isLogged {
-			evidence.Unlisted = !isOverdue
-		} else {
-			m.addUnknownMembersToEvidence(evidence, isOverdue)
-		}
+	isOverdue := m.isStale(nil) && m.registry.haveAllNodesSentBlockReports()
+	switch {
+	case len(evidence.Pipeline) >= b.Replication:
+	case !isLogged:
+		// The members may be any DataNodes, including one that has reported no replica. Those that
+		// respond need not have the synced bytes, so a silent one leaves the length unproven.
+		evidence.Pipeline = nil
+		evidence.Empty += min(1, len(m.registry.live))
+		evidence.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: isOverdue})
+	case hasUnlisted:
+		// Such a replica need not exist, as in a cluster with fewer DataNodes than replicas.
+		evidence.Unlisted = !isOverdue || m.registry.isAnyDiskAway()
 	}
 
 	evidence.EmptyWitnesses = m.chooseEmptyWitnesses(evidence, open)
 	return evidence
-}
-
-// addUnknownMembersToEvidence accounts for a pipeline of which the edit log names no member. Any
-// DataNode may be one, including one that has reported no replica. The replicas that are known may
-// then lack synced bytes, so their length is unproven.
-func (m *Manager) addUnknownMembersToEvidence(evidence *RecoveryEvidence, isOverdue bool) {
-	hasLiveNode := len(m.registry.live) > 0
-	evidence.Pipeline = nil
-	if hasLiveNode {
-		evidence.Empty++
-	}
-	evidence.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: isOverdue})
-
-	awaitsOnlyUnknown := len(evidence.Awaited) == 0 &&
-		blockrecovery.Decide(evidence.Evidence).Verdict == blockrecovery.Wait
-	if isOverdue && hasLiveNode && awaitsOnlyUnknown {
-		evidence.GiveUp = true
-	}
 }
 
 // chooseEmptyWitnesses returns RecoveryEvidence.EmptyWitnesses.

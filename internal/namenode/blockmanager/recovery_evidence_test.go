@@ -272,8 +272,7 @@ func TestRecoveryAsksMemberWhoseReportPredatesAppend(t *testing.T) {
 }
 
 // The only replica of a block that should have three has lost bytes. Whatever the edit log says
-// about the pipeline, a flushed length does not hide the closed bytes, and no recovery waits
-// without a limit.
+// about the pipeline, a flushed length does not hide the closed bytes.
 func TestRecoveryNeedsNoReplicaThatNeverExisted(t *testing.T) {
 	const closed, flushed = 10, 30
 	type members = []blockrecovery.Member
@@ -301,9 +300,29 @@ func TestRecoveryNeedsNoReplicaThatNeverExisted(t *testing.T) {
 
 			w.advanceTime(w.m.cfg.Liveness.Stale)
 			w.runHeartbeatRound()
+			if verdict == blockrecovery.Lost && len(b.Pipeline) < 2 {
+				verdict = blockrecovery.Wait // some DataNode has had the closed bytes, and it need not be this one
+			}
 			decision := decide()
 			require.Equal(t, verdict, decision.Verdict, "%s, with %d bytes", name, length)
-			require.Equal(t, len(b.Pipeline) < 2, decision.Unproven, "%s: only a member has the synced bytes", name)
+			isUnproven := verdict == blockrecovery.Recover && len(b.Pipeline) < 2
+			require.Equal(t, isUnproven, decision.Unproven, "%s: only a member has the synced bytes", name)
 		}
 	}
+}
+
+func TestUnlistedReplicaIsAwaitedOnlyWhileDataNodeIsAway(t *testing.T) {
+	w := newCluster(t, 2)
+	b := w.allocateBlockOn(w.nodes[0])
+	b.Pipeline, b.Replication = append(b.Pipeline, blockrecovery.Member{}), 3
+	isAwaited := func() bool { return w.m.CollectRecoveryEvidence(b).Unlisted }
+	require.False(t, isAwaited())
+
+	w.m.ExpectDataNodes(3)
+	require.True(t, isAwaited(), "one has not registered since the start")
+	w.addNode("", 1)
+	require.False(t, isAwaited())
+
+	w.stopNodeUntilDeclaredDead(w.nodes[1])
+	require.True(t, isAwaited())
 }

@@ -54,7 +54,7 @@ type Evidence struct {
 	// Unlisted is set while replicas from before an append or truncate may yet be reported outside
 	// the pipeline. They have the binding length, but no acknowledged byte beyond it.
 	Unlisted bool
-	// GiveUp is set if an operator has decided not to wait for any member, or if none is known.
+	// GiveUp is set if an operator has decided not to wait for any member.
 	GiveUp bool
 }
 
