@@ -222,7 +222,12 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	n.mu.Lock()
 	flight := 2 * n.randomLatencyLocked()
 	n.mu.Unlock()
+
+	began := time.Now()
 	if err := backoff.Sleep(ctx, flight); err != nil {
+		// Even a canceled dial takes time. A caller that retries without a delay, as Raft does while
+		// it transfers the leadership, would otherwise stop the virtual clock.
+		time.Sleep(n.latency - time.Since(began))
 		return nil, err
 	}
 	for {

@@ -199,3 +199,16 @@ func TestDelaysReorderOnlyAcrossConnections(t *testing.T) {
 		require.Greater(t, time.Since(begun), 100*time.Millisecond)
 	})
 }
+
+func TestCanceledDialTakesTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := NewNetwork(time.Millisecond, 1, nil).NewHost("10.1.0.1")
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+
+		begun := time.Now()
+		_, err := host.Dial(ctx, "10.1.0.2:7000")
+		require.ErrorIs(t, err, context.Canceled)
+		require.Equal(t, time.Millisecond, time.Since(begun))
+	})
+}
