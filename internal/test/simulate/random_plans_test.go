@@ -26,7 +26,7 @@ var (
 	planFilter = flag.String("plan.with", "", "text that a plan must contain for TestRandomPlans to run and count it")
 	planFiles  = flag.String("plan.files", "testdata/plans/*.plan", "plans that TestRegressionPlans runs")
 	shrinkRuns = flag.Int("plan.shrink", 300, "maximum number of runs to shrink a failing plan")
-	failLimit  = flag.Int("plan.failures", 3, "number of failing seeds that ends TestRandomPlans")
+	failLimit  = flag.Int("plan.failures", 3, "number of failing seeds that ends TestRandomPlans; 0 for no limit")
 	saveDir    = flag.String("plan.save", "", "directory in which to save failing plans")
 	logLines   = flag.Int("plan.log", 40, "number of log lines to print for a failing plan")
 	countsFile = flag.String("plan.counts", "", "file to which TestRandomPlans writes its counts")
@@ -41,6 +41,9 @@ func runPlan(t *testing.T, p *Plan) (result *Result) {
 	// Few goroutines are runnable at a time, so more threads would only spin.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	if deterministic.Enabled() {
+		defer startWatchdog(p.Seed, *cpuLimit)()
+	}
 	deterministic.Run(t, p.Seed, func(*testing.T) { result = p.Run() })
 	return result
 }
@@ -48,28 +51,46 @@ func runPlan(t *testing.T, p *Plan) (result *Result) {
 // TestRandomPlans runs the plans of consecutive seeds. See docs/contributing/simulation.md.
 func TestRandomPlans(t *testing.T) {
 	deterministic.SkipUnlessEnabled(t)
+	w := newWorker(t, "TestPlanWorker", *cpuLimit)
 	var total Coverage
 	failures := 0
-	for seed := *firstSeed; uint64(total.Runs) < *seedCount && failures < *failLimit; seed += *seedStep {
+	for seed := *firstSeed; uint64(total.Runs) < *seedCount; seed += *seedStep {
 		plan := findMatchingPlan(t, seed)
 		seed = plan.Seed
-		// Print the seed first, and unbuffered, because a server that panics ends the process.
-		fmt.Printf("seed %d: ", plan.Seed)
-		result := runPlan(t, plan)
-		fmt.Printf("trace %016x, %d steps, %d faults, %.0f s %s\n", result.Trace, plan.StepCount(),
-			sumCounts(result.Coverage.Faults), result.Coverage.VirtualTime.Seconds(), result.Symptom())
+		result := w.runPlan(plan)
 		total.Add(result.Coverage)
-		if result.Class() != "" {
-			failures++
-			reportFailingSeed(t, plan, result)
+		writeCounts(t, total) // at once, because a long run may be interrupted
+
+		line := fmt.Sprintf("seed %d: trace %016x, %d steps, %d faults, %.0f s", seed, result.Trace,
+			plan.StepCount(), sumCounts(result.Coverage.Faults), result.Coverage.VirtualTime.Seconds())
+		if result.Class() == "" {
+			fmt.Println(line)
+			continue
+		}
+		fmt.Println(line, "FAILS:", result.Symptom())
+
+		// Shrinking takes too long if each run hangs, or if a bug fails a large share of the seeds.
+		failures++
+		maxRuns := *shrinkRuns
+		if isFrequent := failures > 3+total.Runs/100; isFrequent || result.Class() == checkStuck {
+			maxRuns = 0
+		}
+		reportFailingSeed(t, w, plan, result, maxRuns)
+		if failures == *failLimit {
+			break
 		}
 	}
 	t.Logf("%s %s The slowest repair took %v.", total.Summary(), total.RestoreSummary(), total.LongestSettle)
-	if *countsFile != "" {
-		data, err := json.MarshalIndent(total, "", "\t")
-		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(*countsFile, data, 0o644))
+}
+
+// writeCounts writes the file that -plan.counts names, if any.
+func writeCounts(t *testing.T, counts Coverage) {
+	if *countsFile == "" {
+		return
 	}
+	data, err := json.MarshalIndent(counts, "", "\t")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(*countsFile, data, 0o644))
 }
 
 // findMatchingPlan returns the first plan from a seed on that satisfies -plan.with.
@@ -84,15 +105,19 @@ func findMatchingPlan(t *testing.T, seed uint64) *Plan {
 	return nil
 }
 
-// reportFailingSeed shrinks a generated plan that has failed, and fails the test with the result.
-func reportFailingSeed(t *testing.T, plan *Plan, result *Result) {
+// reportFailingSeed shrinks a generated plan that has failed, in at most maxRuns runs, and fails
+// the test with the result.
+func reportFailingSeed(t *testing.T, w *worker, plan *Plan, result *Result, maxRuns int) {
 	symptom := result.Symptom()
 	runs := 0
 	small := plan.Shrink(func(candidate *Plan) bool {
-		if runs++; runs > *shrinkRuns {
+		if runs++; runs > maxRuns {
 			return false
 		}
-		r := runPlan(t, candidate)
+		r := w.runPlan(candidate)
+		if r.Class() == checkStuck {
+			runs = maxRuns
+		}
 		if r.Symptom() == symptom {
 			result = r
 		}
