@@ -37,6 +37,8 @@
 //   - A Raft peer with one name directory gets an old disk only while it is a follower and all
 //     others have its term and its edits. Raft cannot survive the other cases; internal/namenode
 //     tests that they are detected.
+//   - During a rollback, a leader needs only its own durable vote, because the new Raft group begins
+//     with one voter. Edits are not checked for durability meanwhile.
 //   - The operator reloads a volume, or rebuilds a member of an array, if it has had a fault. A
 //     disk that is out of service without one is a violation.
 //   - In about half of the plans, scrubs run every 20 or 45 seconds. The others have neither scrubs

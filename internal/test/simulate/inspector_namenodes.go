@@ -237,7 +237,10 @@ func (in *Inspector) checkVotesLocked(leader *Node, term uint64) {
 		isVote := hard.votedTerm == term && (own.votedTerm != term || hard.votedFor == own.votedFor)
 		return hard.term >= term && (isVote || hard.votedTerm > term)
 	})
-	if !ok {
+
+	// A rollback founds a new group, which has a single voter until the others have joined it.
+	mayLeadAlone := in.c.rollingBack.Load() && slices.Contains(names, leader.Name)
+	if !ok && !mayLeadAlone {
 		in.addViolationLocked(checkHardState, "%s leads in term %d with the durable votes of only %v",
 			leader.Name, term, names)
 	}

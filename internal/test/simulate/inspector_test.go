@@ -475,6 +475,20 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.in.withLock(func() { c.in.checkVotesLocked(leader, c.in.activeTerm+1) })
 			c.expectViolation(checkHardState, "durable votes of only []")
 		}},
+		{"leader without its own vote during a rollback", Config{NameNodes: 3}, func(c *inspectedCluster) {
+			leader := c.Leader()
+			check := func() { c.in.checkVotesLocked(leader, c.in.activeTerm) }
+			for _, n := range cloneWithout(c.NameNodes, leader) {
+				c.unsyncNameDir(n, "vote")
+			}
+			c.rollingBack.Store(true)
+			c.in.withLock(check)
+			require.Empty(c.t, c.in.Violations())
+
+			c.unsyncNameDir(leader, "vote")
+			c.in.withLock(check)
+			c.expectViolation(checkHardState, "durable votes of only []")
+		}},
 		{"unsynced epoch", Config{}, func(c *inspectedCluster) {
 			n := c.DataNodes[0]
 			c.in.checkCommand(n, 1<<63, protocol.Command{})
