@@ -57,6 +57,8 @@
 //     as before.
 //   - If a block gets a new generation stamp after a decommissioning has ended, a replica that
 //     misses it does not count against that decommissioning.
+//   - A decommissioning need not wait for the repair of a replica on a volume that was left out,
+//     unless the block is unreadable without it.
 //   - File checksums are compared only in plans without corruption. As in HDFS, they are computed
 //     from the stored CRCs, which are not verified against the data.
 //   - Once an append to a block with an unproven length has been flushed, the longer replicas from

@@ -149,6 +149,9 @@ type nodeState struct {
 	deleting       map[string]bool      // files whose removal is in progress
 	unchecked      map[dfs.BlockID]bool // newly finalized replicas that await a durability check
 	epoch          uint64               // highest epoch that the DataNode has accepted
+	// absentReplicas holds the blocks whose replicas were on a volume that was left out at a start,
+	// until fsck lists them in service again. See ForgetFaults.
+	absentReplicas map[dfs.BlockID]bool
 	// genStamps holds the highest generation stamp that each replica has had, except on arrays.
 	genStamps map[dfs.BlockID]dfs.GenStamp
 	// knownCorrupt holds the number of good bytes of each replica that fsck has shown as corrupt.
@@ -292,6 +295,7 @@ func (in *Inspector) nodeStateLocked(n *Node) *nodeState {
 
 			failedDisks:      map[*Disk]bool{},
 			failedReplicas:   map[dfs.BlockID]bool{},
+			absentReplicas:   map[dfs.BlockID]bool{},
 			pendingDeletions: map[string]uint64{},
 			deletedStamps:    map[dfs.BlockID]dfs.GenStamp{},
 			newerReplicas:    map[dfs.BlockID]dfs.GenStamp{},

@@ -77,7 +77,11 @@ func (in *Inspector) recordStart(n *Node) {
 		state.epochAtStart, state.openAtStart = 0, nil
 		if !in.c.isNameNode(n) && !n.hasArray {
 			for _, v := range in.volumeViewsLocked(n, currentState) {
-				if !v.disks[0].isLeftOut.Load() {
+				if v.disks[0].isLeftOut.Load() {
+					for _, file := range v.listReplicaFiles(v.pool + "/finalized") {
+						state.absentReplicas[file.id] = true
+					}
+				} else {
 					state.epochAtStart = max(state.epochAtStart, v.readEpoch())
 				}
 				state.openAtStart = append(state.openAtStart, v.listReplicaFiles(v.pool+"/rbw")...)

@@ -37,6 +37,7 @@ func (in *Inspector) ForgetFaults() {
 			}
 			clear(state.failedDisks)
 			clear(state.failedReplicas)
+			clear(state.absentReplicas)
 		}
 	})
 	in.auditFsck()
@@ -199,6 +200,7 @@ func (in *Inspector) measureProtection(
 // also updates their replicas, and may have to leave out a silent DataNode; the decommissioning is
 // not to blame for that one's stale replica.
 func (in *Inspector) checkDecommissionedLocked(b *namespaceBlock) {
+	in.recordReturnedReplicasLocked(&b.BlockHealth)
 	if b.CountReplicas(protocol.ReplicaDecommissioned) == 0 {
 		in.seenInService[b.Block] = true
 		return
@@ -213,17 +215,36 @@ func (in *Inspector) checkDecommissionedLocked(b *namespaceBlock) {
 			others = cloneWithout(others, findNode(others, r.Node.IP))
 		}
 	}
-	left := in.measureProtection(&b.BlockHealth, nil, func(stored dfs.Block) (holders []*Node) {
-		for _, r := range in.readAllReplicasLocked(others, stored.ID, currentState) {
-			if r.matches(stored) || r.genStamp < stored.GenStamp && !in.seenInService[b.Block] {
-				holders = append(holders, r.node)
+	countSpares := func(includeAbsent bool) int {
+		return in.measureProtection(&b.BlockHealth, nil, func(stored dfs.Block) (holders []*Node) {
+			for _, r := range in.readAllReplicasLocked(in.c.DataNodes, stored.ID, currentState) {
+				wasAbsent := in.nodeStateLocked(r.node).absentReplicas[stored.ID]
+				remains := slices.Contains(others, r.node) || includeAbsent && wasAbsent
+				isUsable := r.matches(stored) || r.genStamp < stored.GenStamp && !in.seenInService[b.Block]
+				if remains && isUsable {
+					holders = append(holders, r.node)
+				}
 			}
-		}
-		return holders
-	})
-	if left.spares < p.spares {
+			return holders
+		}).spares
+	}
+
+	// The NameNode has written off the replicas of an absent volume. They delay a decommissioning
+	// only if a block is unreadable without them.
+	if countSpares(true) < p.spares || countSpares(false) < min(0, p.spares) {
 		in.addViolationLocked(checkProtection, "a decommissioned DataNode is still needed for %v: %s",
 			b.Block, in.describeReplicasLocked(&b.BlockHealth, currentState))
+	}
+}
+
+// recordReturnedReplicasLocked ends the absence of the replicas of b that fsck lists as live.
+func (in *Inspector) recordReturnedReplicasLocked(b *protocol.BlockHealth) {
+	isLeftOut := func(d *Disk) bool { return d.isLeftOut.Load() }
+	for _, r := range b.Replicas {
+		n := findNode(in.c.DataNodes, r.Node.IP)
+		if n != nil && r.Condition.IsLive() && !slices.ContainsFunc(n.Disks, isLeftOut) {
+			delete(in.nodeStateLocked(n).absentReplicas, storedBlockOfReplica(b, r).ID)
+		}
 	}
 }
 

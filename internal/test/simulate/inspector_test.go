@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -150,6 +151,27 @@ func (c *inspectedCluster) remove(r diskReplica) {
 func (c *inspectedCluster) overwrite(dst, src diskReplica) {
 	c.writeFile(dst.volume, dst.dataFile, c.readFile(src.volume, src.dataFile))
 	c.writeFile(dst.volume, dst.metaFile, c.readFile(src.volume, src.metaFile))
+}
+
+// checkAsDecommissioned shows the inspector a block that should have one spare replica, as if the
+// given replicas were decommissioned, and the absent ones had been on volumes that were left out.
+func (c *inspectedCluster) checkAsDecommissioned(decommissioned, absent []diskReplica) {
+	c.in.ExpectTolerance(1)
+	c.in.audit()
+	for _, r := range absent {
+		r.volume.isLeftOut.Store(true)
+		c.in.recordStart(r.node)
+		r.volume.isLeftOut.Store(false)
+	}
+
+	b, _, err := c.NameNode().FsckBlock(fsckCaller, decommissioned[0].id)
+	require.NoError(c.t, err)
+	for i, listed := range b.Replicas {
+		if slices.ContainsFunc(decommissioned, func(r diskReplica) bool { return r.node.IP == listed.Node.IP }) {
+			b.Replicas[i].Condition = protocol.ReplicaDecommissioned
+		}
+	}
+	c.in.withLock(func() { c.in.checkDecommissionedLocked(&namespaceBlock{BlockHealth: b}) })
 }
 
 // reportRaftRPC shows the inspector a call between two peers that has not happened.
@@ -341,6 +363,24 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.remove(replicas[0])
 			c.remove(replicas[1])
 			c.expectViolation(checkProtection, "to {spares:0")
+		}},
+		{"decommissioning without a repair", Config{}, func(c *inspectedCluster) {
+			replicas := c.replicas(c.firstBlock("/plain/f"))
+			c.checkAsDecommissioned(replicas[:2], nil)
+			c.expectViolation(checkProtection, "still needed")
+		}},
+		{"decommissioning of the last replica on an absent volume", Config{}, func(c *inspectedCluster) {
+			replicas := c.replicas(c.firstBlock("/plain/f"))
+			c.checkAsDecommissioned(replicas[:2], replicas[:1])
+			require.Empty(c.t, c.in.Violations())
+			c.checkAsDecommissioned(replicas, replicas)
+			c.expectViolation(checkProtection, "still needed")
+		}},
+		{"decommissioning after a volume has returned", Config{}, func(c *inspectedCluster) {
+			replicas := c.replicas(c.firstBlock("/plain/f"))
+			c.checkAsDecommissioned(replicas[:2], replicas[:1])
+			c.checkAsDecommissioned(replicas[:2], nil)
+			c.expectViolation(checkProtection, "still needed")
 		}},
 		{"deletion of spare parity", Config{}, func(c *inspectedCluster) {
 			c.in.ExpectTolerance(1)
