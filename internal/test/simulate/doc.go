@@ -63,6 +63,8 @@
 //     from the stored CRCs, which are not verified against the data.
 //   - Once an append to a block with an unproven length has been flushed, the longer replicas from
 //     before it are no longer checked. They are checked after an append that was only closed.
+//   - The redundancy of a block is not checked while a DataNode does not know a replica that is on
+//     its array, if two disks of that array have failed or stalled in the round.
 //   - Arrays are exempt from the checks of a counted replica's generation stamp, of a DataNode's
 //     epoch at startup, and of its execution of deletions.
 //   - A parity group or block group may depend on one rack if too few racks were in service.

@@ -168,11 +168,20 @@ func (in *Inspector) mayBeDamagedLocked(b dfs.Block) bool {
 	return slices.ContainsFunc(in.c.DataNodes, func(n *Node) bool {
 		state := in.nodeStateLocked(n)
 		if n.hasArray {
-			return state.damaged ||
+			return state.damaged || in.mayBeOnFailedArrayLocked(n, b.ID) ||
 				slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), isNewer)
 		}
 		return state.genStamps[b.ID] > b.GenStamp || state.genStamps[b.ID] > 0 && state.mayHaveLostReplica(b.ID)
 	})
+}
+
+// mayBeOnFailedArrayLocked reports whether a DataNode's array holds a replica that the DataNode does
+// not know, after faults that may have taken the whole array out of service. readReplicasLocked takes
+// such a replica for a deleted one.
+func (in *Inspector) mayBeOnFailedArrayLocked(n *Node, id dfs.BlockID) bool {
+	mayHaveFailed := len(in.nodeStateLocked(n).failedDisks) > 1
+	return mayHaveFailed && in.isUnknownToDataNode(n, dfs.Block{ID: id}) &&
+		len(in.readReplicasLocked(n, id, durableState)) > 0
 }
 
 // measureProtection returns a block's protection, but no more than its scheme promises.

@@ -346,6 +346,17 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.in.checkCommand(c.replicas(b.ID)[0].node, 0, cmd)
 			c.expectViolation(checkDeletion, b.ID.String())
 		}},
+		{"deletion of spare parity on an array that has stalled", Config{ArrayDisks: 3}, func(c *inspectedCluster) {
+			c.in.ExpectTolerance(1)
+			c.in.audit()
+			parity := c.NameNode().ParityGroups()[0].Parity
+			n := c.replicas(parity.ID)[0].node
+			for _, d := range n.Disks {
+				c.in.recordStallTimeout(d)
+			}
+			c.in.checkCommand(n, 0, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{parity}})
+			c.expectViolation(checkProtection, "to {spares:0")
+		}},
 		{"deletion of the last spare replica", Config{}, func(c *inspectedCluster) {
 			c.in.ExpectTolerance(1)
 			replicas := c.replicas(c.firstBlock("/plain/f"))
