@@ -73,6 +73,9 @@
 //   - A corrupt or stale replica may remain if no DataNode is free to replace it.
 //   - A copy of the namespace need not be restorable if a fault has corrupted one of its files. A
 //     follower verifies its copy only at its start and once a day.
+//   - A copy of the namespace may have any size if it was set aside, if its DataNode has had a disk
+//     error since its start, or if a fault has corrupted a copy there. Otherwise it may keep all
+//     edits after its image, because a follower fetches a newer image only once an hour.
 //   - After a restore, files that are open are not checked, and a file may be unreadable if a lost
 //     edit has appended to it or truncated it.
 //   - A reader may find the last block empty if the file is deleted during the read.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/editlog"
+	"redoubt/fsimage"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/namecopy"
 	"redoubt/internal/namenode"
@@ -179,28 +181,61 @@ func (in *Inspector) measureArrayBookkeepingLocked(n *Node) (bytes int64) {
 	return bytes
 }
 
-// measureNameCopiesLocked returns the most bytes that a DataNode's copies of the namespace take on
-// its disks.
-func (in *Inspector) measureNameCopiesLocked(n *Node) (bytes int64) {
+// measureNameCopiesLocked returns the most bytes that a DataNode's copies of the namespace may take
+// on its disks: the needed files of one copy, and the copies that were set aside.
+func (in *Inspector) measureNameCopiesLocked(n *Node) int64 {
 	if in.c.cfg.NameCopies == 0 {
 		return 0
 	}
 
+	// A follower repeats a failed cleanup only after an hour, and finds corruption within a day.
+	mayHaveLeftovers := n.currentIncarnation().hadDiskError.Load() || in.nodeStateLocked(n).wasCopyDamaged
+	var largest, exempt int64
 	for _, v := range in.volumeViewsLocked(n, currentState) {
-		poolDir := path.Dir(v.pool)
-		for _, dir := range v.listDir(poolDir) {
-			if !strings.HasPrefix(dir.Name, namecopy.DirName) {
+		dirs, _ := namecopy.ListDirs(v.fs, path.Dir(v.pool)) // a lost disk has none
+		for _, dir := range dirs {
+			if dir.SetAsideAt() != 0 || mayHaveLeftovers {
+				for _, file := range v.listDir(dir.Path) {
+					exempt += in.c.cfg.maxFileBytes(file.Size)
+				}
 				continue
 			}
-			for _, file := range v.listDir(path.Join(poolDir, dir.Name)) {
-				if n.hasArray {
-					file.Size = in.c.cfg.maxReplicaBytes(file.Size)
-				}
-				bytes += file.Size
+
+			var needed int64
+			for _, file := range listNeededFiles(dir) {
+				needed += in.c.cfg.maxFileBytes(file.Size)
 			}
+			largest = max(largest, needed)
 		}
 	}
-	return bytes
+	return largest + exempt
+}
+
+// listNeededFiles returns a copy's manifest, its image, and the segments with later transactions.
+// It returns nil if the copy is unfinished.
+func listNeededFiles(dir namecopy.Dir) []protocol.NameFile {
+	described, err := dir.Describe()
+	if err != nil {
+		return nil
+	}
+	manifest, _ := dir.FS.Stat(path.Join(dir.Path, namecopy.ManifestName)) // it has just been read
+	files := []protocol.NameFile{{Name: namecopy.ManifestName, Size: manifest.Size}, described.Image}
+
+	imageTxID, _ := fsimage.ParseImageFileName(described.Image.Name) // the follower has checked the names
+	for _, file := range described.Segments {
+		if segment, _ := editlog.ParseSegmentName(file.Name); segment.InProgress || segment.Last > imageTxID {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+// maxFileBytes returns the most bytes that a file of a volume may take on a DataNode's disks.
+func (cfg Config) maxFileBytes(size int64) int64 {
+	if cfg.ArrayDisks == 0 {
+		return size
+	}
+	return cfg.maxReplicaBytes(size)
 }
 
 // countStoredBytes returns the size of all files on a DataNode's disks, less the bookkeeping that
