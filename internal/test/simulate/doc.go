@@ -32,6 +32,8 @@
 //   - A round has no more faults that destroy replicas than every scheme tolerates. One that
 //     follows other faults spares DataNodes with an open block or with the last copy of a block.
 //     The tolerance is exceeded only at the end of a plan, when all files are closed.
+//   - With colinmarc-calls, a required create may fail if a DataNode is down while it runs, unless
+//     the file is erasure-coded. That library recovers no pipeline, and writes no such files.
 //   - The redundancy of an open block is checked while it is written only beside a lasting fault,
 //     or on three machines. Otherwise it is checked once it is closed.
 //   - A Raft peer with one name directory gets an old disk only while it is a follower and all

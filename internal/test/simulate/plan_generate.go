@@ -230,7 +230,7 @@ func (g *planGenerator) drawSchemes(suits func(schemeInfo) bool) (names []Scheme
 }
 
 // fileCreationRound returns a round that gives later faults data to damage. It has at most one
-// crash, which the cluster must hide from its clients.
+// crash, which the cluster must hide from its clients; see runner.excusesCreate.
 func (g *planGenerator) fileCreationRound() Round {
 	var round Round
 	for range 2 + len(g.shape.Schemes) {
@@ -244,13 +244,6 @@ func (g *planGenerator) fileCreationRound() Round {
 	info, _ := findFaultInfo(randomChoice[FaultKind](g.rng, "kill-datanode", "kill-namenode"))
 	crash := g.randomFaultStep(info)
 	crash.Fault.Duration = min(crash.Fault.Duration, 2*time.Second)
-
-	// colinmarc/hdfs recovers no pipeline, so no cluster can hide a DataNode's crash from it.
-	if g.shape.ColinmarcCalls && info.Kind == "kill-datanode" {
-		for i := range round {
-			round[i].Required = false
-		}
-	}
 	return slices.Insert(round, 1+g.rng.IntN(len(round)), crash)
 }
 

@@ -360,7 +360,7 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 		defer close(done)
 		<-previous
 		r.log.Info("PLAN: " + step.String())
-		began := time.Now()
+		began, serving := time.Now(), r.listServingDataNodes()
 		result := r.workload.Do(ctx, step.Op)
 		if took := time.Since(began); step.Within > 0 && took > step.Within {
 			r.inspector.withLock(func() {
@@ -373,13 +373,33 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 		r.counter.countOp(step.Op.Kind, result.Outcome)
 		if result.Outcome == workload.OK {
 			r.inspector.CheckDurableEdits()
-		} else if step.Required && result.Outcome != workload.Skipped {
+		} else if step.Required && result.Outcome != workload.Skipped && !r.excusesCreate(step.Op, result, serving) {
 			r.inspector.withLock(func() {
 				r.inspector.addViolationLocked(checkAvailable, "%s of %s failed: %v",
 					step.Op.Kind, result.Path, result.Err)
 			})
 		}
 	}()
+}
+
+// listServingDataNodes returns the processes of the DataNodes that have registered and reported.
+func (r *runner) listServingDataNodes() (processes []*incarnation) {
+	for _, n := range r.cluster.DataNodes {
+		if r.cluster.isServing(n) {
+			processes = append(processes, n.currentIncarnation())
+		}
+	}
+	return processes
+}
+
+// excusesCreate reports whether a failed operation is a create by colinmarc/hdfs, during which a
+// DataNode was down. That library recovers no pipeline, so no cluster can hide the crash from it.
+// serving is the result of listServingDataNodes from when the operation began.
+func (r *runner) excusesCreate(op workload.Op, result workload.Result, serving []*incarnation) bool {
+	scheme, _ := lookUpScheme(Scheme(result.Scheme))
+	isByColinmarc := r.plan.Shape.ColinmarcCalls && scheme.family != familyEC
+	wasDataNodeDown := len(serving) < len(r.cluster.DataNodes) || !slices.Equal(serving, r.listServingDataNodes())
+	return op.Kind == workload.Create && isByColinmarc && wasDataNodeDown
 }
 
 // startFault injects the step's fault after the delay in step.Event, and schedules its end.
