@@ -52,8 +52,8 @@
 //   - A Raft peer with one name directory gets an old disk only while it is a follower and all
 //     others have its term and its edits. Raft cannot survive the other cases; internal/namenode
 //     tests that they are detected.
-//   - During a rollback, a leader needs only its own durable vote, because the new Raft group begins
-//     with one voter. Edits are not checked for durability meanwhile.
+//   - During a rollback, a leader needs only its own durable vote, because the new Raft group
+//     begins with one voter. Edits are not checked for durability meanwhile.
 //   - A Raft peer that is joining or recovering counts toward every majority, and its term and vote
 //     are not checked. With two name directories, the last edits of a dead NameNode need not be
 //     durable.

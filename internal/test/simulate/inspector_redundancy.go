@@ -175,9 +175,9 @@ func (in *Inspector) mayBeDamagedLocked(b dfs.Block) bool {
 	})
 }
 
-// mayBeOnFailedArrayLocked reports whether a DataNode's array holds a replica that the DataNode does
-// not know, after faults that may have taken the whole array out of service. readReplicasLocked takes
-// such a replica for a deleted one.
+// mayBeOnFailedArrayLocked reports whether a DataNode's array holds a replica that the DataNode
+// does not know, after faults that may have taken the whole array out of service.
+// readReplicasLocked takes such a replica for a deleted one.
 func (in *Inspector) mayBeOnFailedArrayLocked(n *Node, id dfs.BlockID) bool {
 	mayHaveFailed := len(in.nodeStateLocked(n).failedDisks) > 1
 	return mayHaveFailed && in.isUnknownToDataNode(n, dfs.Block{ID: id}) &&
