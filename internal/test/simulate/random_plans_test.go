@@ -72,7 +72,7 @@ func TestRandomPlans(t *testing.T) {
 		// Shrinking takes too long if each run hangs, or if a bug fails a large share of the seeds.
 		failures++
 		maxRuns := *shrinkRuns
-		if isFrequent := failures > 3+total.Runs/100; isFrequent || result.Class() == checkStuck {
+		if isFrequent := failures > 3+total.Runs/100; isFrequent || result.Class() == checkEndless {
 			maxRuns = 0
 		}
 		reportFailingSeed(t, w, plan, result, maxRuns)
@@ -115,7 +115,7 @@ func reportFailingSeed(t *testing.T, w *worker, plan *Plan, result *Result, maxR
 			return false
 		}
 		r := w.runPlan(candidate)
-		if r.Class() == checkStuck {
+		if r.Class() == checkEndless {
 			runs = maxRuns
 		}
 		if r.Symptom() == symptom {

@@ -31,12 +31,12 @@ var (
 
 // The classes of the violations that end a worker.
 const (
-	checkStuck = "stuck"
-	checkCrash = "crash"
+	checkEndless = "endless"
+	checkCrash   = "crash"
 )
 
-// stuckMessage begins the panic with which the watchdog ends the process.
-const stuckMessage = "the plan does not end"
+// endlessMessage begins the panic with which the watchdog ends the process.
+const endlessMessage = "the plan does not end"
 
 // startWatchdog panics, with the stacks of all goroutines, if the process uses more CPU time than
 // the limit before stop is called. It must be called outside a bubble, and does not affect the
@@ -66,7 +66,7 @@ func startWatchdog(seed uint64, limit time.Duration) (stop func()) {
 			last = now
 		}
 		debug.SetTraceback("all")
-		panic(fmt.Sprintf("%s: seed %d has exceeded -plan.cpu=%v", stuckMessage, seed, limit))
+		panic(fmt.Sprintf("%s: seed %d has exceeded -plan.cpu=%v", endlessMessage, seed, limit))
 	}()
 	return func() { close(stopped) }
 }
@@ -189,8 +189,8 @@ func describeWorkerExit(exitErr error, output string) Violation {
 		return Violation{Check: checkCrash, Detail: fmt.Sprintf("%v;\n%s", exitErr, output)}
 	}
 
-	if reason, isStuck := strings.CutPrefix(lines[first], "panic: "+stuckMessage); isStuck {
-		return Violation{Check: checkStuck, Detail: stuckMessage + reason}
+	if reason, isEndless := strings.CutPrefix(lines[first], "panic: "+endlessMessage); isEndless {
+		return Violation{Check: checkEndless, Detail: endlessMessage + reason}
 	}
 	stack := lines[first+1 : min(len(lines), first+maxLines)]
 	return Violation{Check: checkCrash, Detail: lines[first] + ";\n" + strings.Join(stack, "\n")}
@@ -233,8 +233,8 @@ func TestWorkerSurvivesItsPlans(t *testing.T) {
 		seed    uint64
 		symptom string
 	}{
-		{spinningSeed, "stuck: the plan does not end:"},
-		{blockingSeed, "stuck: the plan does not end:"},
+		{spinningSeed, "endless: the plan does not end:"},
+		{blockingSeed, "endless: the plan does not end:"},
 		{panickingSeed, "crash: panic: planted bug"},
 		{failingSeed, "space: planted leak"},
 		{passingSeed, ""},
