@@ -176,7 +176,7 @@ func (s Shape) validate() error {
 		switch {
 		case !ok:
 			return fmt.Errorf("unknown scheme %q", name)
-		case scheme.width > s.DataNodes:
+		case scheme.width > s.DataNodes && scheme.family != familyReplicas:
 			return fmt.Errorf("scheme %s needs %d DataNodes", name, scheme.width)
 		case scheme.family == familyArray && s.ArrayDisks == 0:
 			return fmt.Errorf("scheme %s needs arrays", name)
@@ -223,9 +223,16 @@ func (s Shape) width() int {
 	return width
 }
 
+// appendsWithOldPipeline reports whether writers keep the generation stamp and the pipeline with
+// which the NameNode reopens a block.
+func (s Shape) appendsWithOldPipeline() bool { return s.NativeCalls || s.ColinmarcCalls }
+
+// isUndersized reports whether some files ask for more replicas than there are DataNodes.
+func (s Shape) isUndersized() bool { return s.width() > s.DataNodes }
+
 // tolerance returns how many lost DataNodes the weakest redundancy scheme in s survives.
 func (s Shape) tolerance() int {
-	tolerance := s.DataNodes
+	tolerance := s.DataNodes - 1 // an undersized cluster has one replica on each
 	for _, name := range s.Schemes {
 		scheme, _ := lookUpScheme(name)
 		tolerance = min(tolerance, scheme.tolerance)

@@ -69,22 +69,26 @@ func (g *planGenerator) drawDefaultTimersPlan(seed uint64) *Plan {
 	s.DefaultTimers, s.Lease = true, 0
 	s.SlowClock, s.FormationCrashes, s.LoseEdits, s.LoseBlock, s.LoseDataNodes = false, false, false, false, 0
 	s.SlowScrub, s.NoScrub, s.ShortDials = false, false, false
+	isUndersized := seed%undersizedInterval == 0
 	var round Round
 	switch seed / 3 % 8 {
 	case 4:
-		round = g.drawCrashWithoutPipelineRecovery()
+		round = g.drawCrashWithoutPipelineRecovery(isUndersized)
 	case 1, 5:
-		g.drawSmallCluster()
+		g.drawSmallCluster(isUndersized)
 		round = g.drawBriefDelays()
 	case 2, 6:
 		s.NameNodes, s.DataNodes, s.Clients = 3, 3, 4
 		s.Schemes = []Scheme{"replicas-3"}
 		round = g.drawMachineFaults()
 	case 3, 7:
-		g.drawSmallCluster()
+		g.drawSmallCluster(isUndersized)
 		round = g.drawDelaysWithCrashes()
 	default:
 		s.DataNodes = max(s.DataNodes, s.width()+1)
+		if isUndersized {
+			g.drawSmallCluster(isUndersized)
+		}
 		round = g.drawLastingFault()
 	}
 	first := slices.DeleteFunc(g.fileCreationRound(), Step.isFault)
@@ -93,9 +97,15 @@ func (g *planGenerator) drawDefaultTimersPlan(seed uint64) *Plan {
 }
 
 // drawSmallCluster changes the cluster to one to three DataNodes, of which usually none is spare.
-func (g *planGenerator) drawSmallCluster() {
+func (g *planGenerator) drawSmallCluster(isUndersized bool) {
 	s := &g.shape
 	s.NameNodes, s.Clients = min(s.NameNodes, 3), 4
+	if isUndersized {
+		g.drawUndersizedCluster()
+		g.drawClientLibrary()
+		return
+	}
+
 	s.DataNodes = randomChoice(g.rng, 1, 2, 3, 3)
 	s.Schemes = g.drawSchemes(func(scheme schemeInfo) bool {
 		return scheme.width <= s.DataNodes && (scheme.family != familyArray || s.ArrayDisks > 0)
@@ -150,6 +160,9 @@ func (g *planGenerator) drawBriefDelays() (round Round) {
 // disks, are delayed.
 func (g *planGenerator) drawDelaysWithCrashes() Round {
 	round := g.drawOpenFiles()
+	if g.shape.appendsWithOldPipeline() {
+		round = append(round, g.drawBackupOfOpenFiles()...)
+	}
 	appendOps := func() {
 		for range 1 + g.rng.IntN(2) {
 			round = append(round, g.randomOpStep(randomChoice(g.rng, slices.Concat(readingOps, changingOps)...)))
@@ -239,7 +252,7 @@ func (g *planGenerator) drawLastingFault() Round {
 
 // drawCrashWithoutPipelineRecovery changes the cluster to one whose writers make the calls of
 // colinmarc/hdfs. It returns a round in which a DataNode crashes and stays down.
-func (g *planGenerator) drawCrashWithoutPipelineRecovery() (round Round) {
+func (g *planGenerator) drawCrashWithoutPipelineRecovery(isUndersized bool) (round Round) {
 	s := &g.shape
 	s.ColinmarcCalls, s.SmallBlocks = true, false
 	s.NameNodes, s.Clients = min(s.NameNodes, 3), 4
@@ -247,6 +260,9 @@ func (g *planGenerator) drawCrashWithoutPipelineRecovery() (round Round) {
 	s.Schemes = g.drawSchemes(func(scheme schemeInfo) bool {
 		return scheme.width <= s.DataNodes && scheme.tolerance > 0 && scheme.family != familyEC
 	})
+	if isUndersized {
+		s.DataNodes, s.Schemes = 2, []Scheme{"replicas-3"}
+	}
 	appendOps := func(count int, isRequired bool, kinds ...workload.Kind) {
 		for i := range count {
 			step := g.randomOpStep(randomChoice(g.rng, kinds...))
@@ -268,15 +284,18 @@ func (g *planGenerator) drawCrashWithoutPipelineRecovery() (round Round) {
 
 	// By now the NameNode has seen the connection close. A file that could be closed must
 	// therefore take an append, although the DataNode does not count as down yet.
+	if isUndersized { // a single copy is accepted only once the other DataNode is stale
+		round[len(round)-1].Pause += defaultStaleInterval
+	}
 	appendOps(4, true, workload.Reopen)
 	return round
 }
 
-// hasSubstituteFor reports whether a cluster with a spare DataNode has another server or disk for
-// whatever one fault of the given kind can hit.
+// hasSubstituteFor reports whether the cluster has another server or disk for whatever one fault of
+// the given kind can hit. Unless it is undersized, it must have a spare DataNode.
 func (s Shape) hasSubstituteFor(kind FaultKind) bool {
 	switch {
-	case slices.Contains(outageFaults, kind):
+	case s.isUndersized() || slices.Contains(outageFaults, kind):
 		return false
 	case kind == "rolling-restart" && slices.ContainsFunc(schemes, s.usesStripedScheme):
 		return false // the protocol has no recovery for the stream of an internal block

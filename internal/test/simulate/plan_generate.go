@@ -35,6 +35,10 @@ func drawPlanWithoutCopies(seed uint64) *Plan {
 	g.shape.HadoopCalls = !g.shape.SmallBlocks && seed%4 != 1
 	g.shape.NativeCalls = g.shape.HadoopCalls && seed%4 == 2
 	g.shape.ColinmarcCalls = g.shape.HadoopCalls && seed%8 == 3
+	if seed%undersizedInterval == 0 {
+		g.drawUndersizedCluster()
+		g.drawClientLibrary()
+	}
 	kinds := slices.DeleteFunc(workload.Kinds(), func(k workload.Kind) bool { return k.Weight() == 0 })
 	for _, kind := range randomSubset(g.rng, kinds) {
 		g.ops = append(g.ops, slices.Repeat([]workload.Kind{kind}, kind.Weight())...)
@@ -65,6 +69,10 @@ func drawPlanWithoutCopies(seed uint64) *Plan {
 
 // upgradeInterval divides the seeds whose plans have a rolling upgrade.
 const upgradeInterval = 10
+
+// undersizedInterval divides the seeds whose clusters have fewer DataNodes than replicas. It shares
+// no factor with the numbers by which a seed selects anything else.
+const undersizedInterval = 7
 
 // suitsOldRelease reports whether the cluster can start at the lowest feature level. To raise the
 // level, a Raft group needs all its peers.
@@ -216,6 +224,32 @@ func (g *planGenerator) randomClusterShape() Shape {
 	return s
 }
 
+// drawUndersizedCluster changes the cluster to one or two DataNodes with the default replication,
+// which they can never reach. Some files may ask for less.
+func (g *planGenerator) drawUndersizedCluster() {
+	s := &g.shape
+	s.NameNodes = min(s.NameNodes, 3)
+	s.DataNodes = randomChoice(g.rng, 1, 2)
+	s.Schemes = randomChoice(g.rng, []Scheme{"replicas-3"}, []Scheme{"replicas-3"},
+		[]Scheme{"replicas-2", "replicas-3"}, []Scheme{"replicas-1", "replicas-3"})
+	s.LoseDataNodes = 0 // no survivor would have a place for a copy
+
+	// An array is the only redundancy of a single machine.
+	if s.DataNodes == 1 && g.rng.IntN(3) == 0 {
+		s.ArrayDisks, s.Volumes, s.LoseBlock = randomChoice(g.rng, 3, 4), 0, false
+	}
+}
+
+// drawClientLibrary makes the writers behave like one of the four clients, with equal chances.
+func (g *planGenerator) drawClientLibrary() {
+	s := &g.shape
+	library := randomChoice(g.rng, "own", "hadoop", "native", "colinmarc")
+	s.HadoopCalls = library != "own"
+	s.NativeCalls = library == "native"
+	s.ColinmarcCalls = library == "colinmarc"
+	s.SmallBlocks = s.SmallBlocks && library == "own"
+}
+
 // drawSchemes returns some of the redundancy schemes that suit the cluster. They are few, because
 // the weakest one limits how much the faults may destroy.
 func (g *planGenerator) drawSchemes(suits func(schemeInfo) bool) (names []Scheme) {
@@ -250,7 +284,7 @@ func (g *planGenerator) fileCreationRound() Round {
 func (g *planGenerator) randomRound() Round {
 	var round Round
 	budget := newDamageBudget(g.shape)
-	for range 6 + g.rng.IntN(10) {
+	for i := range 6 + g.rng.IntN(10) {
 		// Start some operations first, so that the fault occurs while they run.
 		for range randomChoice(g.rng, 1, 1, 1, 2, 3) {
 			round = append(round, g.randomOpStep(randomChoice(g.rng, g.ops...)))
@@ -259,11 +293,36 @@ func (g *planGenerator) randomRound() Round {
 			budget.spend(info)
 			round = append(round, g.appendNextFault(g.drawAimedFault(info), info, budget)...)
 		}
+		// The first turns are left to the faults that destroy replicas, which may follow no other.
+		if i >= 2 && g.shape.appendsWithOldPipeline() && g.rng.IntN(6) == 0 {
+			budget.spend(FaultInfo{})
+			round = append(round, g.drawBackupOfOpenFiles()...)
+		}
 	}
 	for range g.rng.IntN(3) {
 		round = append(round, g.randomOpStep(randomChoice(g.rng, g.ops...)))
 	}
 	return round
+}
+
+// drawBackupOfOpenFiles returns steps that create a restore point while files are open, as a backup
+// does. That logs their visible lengths, and usually a crash then takes the bytes that are not
+// synced.
+func (g *planGenerator) drawBackupOfOpenFiles() Round {
+	const ms = time.Millisecond
+	steps := slices.Concat(g.drawHintedOps(workload.Open), g.drawHintedOps(workload.Open), g.drawHintedOps(workload.Write))
+	steps = append(steps, Step{
+		Fault: Fault{Kind: "restore-point", Pick: g.rng.Uint64(), Duration: randomChoice(g.rng, 50*ms, 6000*ms)},
+		Event: 1,
+		Pause: randomChoice(g.rng, 0, 100*ms, 100*ms),
+	})
+	if g.rng.IntN(4) == 0 {
+		return steps
+	}
+
+	kind := randomChoice[FaultKind](g.rng, "power-cluster", "power-all-datanodes", "power-datanode", "kill-datanode")
+	info, _ := findFaultInfo(kind)
+	return append(steps, g.randomFaultStep(info))
 }
 
 // randomFaultKind picks a kind of fault that the budget allows, if any. It prefers faults that

@@ -3,6 +3,7 @@ package simulate
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,6 +45,26 @@ func TestGeneratedPlansAreValidAndSurviveTheirText(t *testing.T) {
 		}
 	}
 	assert.GreaterOrEqual(t, faults, 10*seeds*2/3, "a third of the plans have few faults")
+}
+
+func TestATenthOfThePlansHaveFewerDataNodesThanReplicas(t *testing.T) {
+	const seeds = 5000
+	type variant struct {
+		dataNodes                 int
+		defaultTimers, arrays     bool
+		hadoop, native, colinmarc bool
+	}
+	undersized := 0
+	variants := map[variant]bool{}
+	for seed := range uint64(seeds) {
+		if s := GeneratePlan(seed).Shape; s.DataNodes < 3 && slices.Contains(s.Schemes, "replicas-3") {
+			undersized++
+			hadoop := s.HadoopCalls && !s.ColinmarcCalls
+			variants[variant{s.DataNodes, s.DefaultTimers, s.ArrayDisks > 0, hadoop, s.NativeCalls, s.ColinmarcCalls}] = true
+		}
+	}
+	assert.GreaterOrEqual(t, undersized, seeds/10)
+	assert.Len(t, variants, 2*2*2*4, "each size, with both kinds of timers and of volumes, and with four clients")
 }
 
 func TestParsePlanReadsSteps(t *testing.T) {
@@ -89,6 +110,18 @@ func TestParsePlanRejectsInvalidPlans(t *testing.T) {
 	}
 	_, err := ParsePlan(smallPlanHeader + "round\n" + replica + namespace + "round\n" + replica)
 	assert.NoError(t, err, "each round has its own budget")
+}
+
+func TestUndersizedClusterToleratesOnlyWhatItsDataNodesAllow(t *testing.T) {
+	for dataNodes, tolerance := range map[int]int{1: 0, 2: 1, 3: 2, 4: 2} {
+		text := fmt.Sprintf("cluster namenodes=1 datanodes=%d clients=1 schemes=replicas-3\nround\n", dataNodes)
+		const loss = "fault lose-datanode\n"
+		text += strings.Repeat(loss, tolerance)
+		_, err := ParsePlan(text)
+		assert.NoError(t, err, text)
+		_, err = ParsePlan(text + loss)
+		assert.ErrorContains(t, err, "could destroy more", text)
+	}
 }
 
 func TestShrinkKeepsOnlyWhatTheFailureNeeds(t *testing.T) {

@@ -257,6 +257,9 @@ func (r *runner) clusterConfig() Config {
 	cfg.Log = r.log
 	cfg.NameNode = func(nn *namenode.Config) {
 		shortenParityTimers(nn)
+		if r.plan.Shape.isUndersized() {
+			nn.Files.Defaults.Replication = 3
+		}
 		nn.Blocks.Repair.InvalidateLimit = 4 * r.plan.Shape.BatchSize
 		if cfg.ScrubPeriod == 0 {
 			nn.Files.Parity.ScrubPeriod = 0
@@ -328,6 +331,9 @@ func (r *runner) createSchemeDirs(ctx context.Context) ([]workload.Dir, error) {
 		}
 		if shape := &r.plan.Shape; shape.DefaultTimers { // a writer needs a spare DataNode
 			dir.MaxReplication = min(dir.MaxReplication, shape.DataNodes-1)
+		}
+		if r.plan.Shape.isUndersized() { // the factors exceed the number of DataNodes anyway
+			dir.MaxReplication = scheme.replication + 1
 		}
 		dirs = append(dirs, dir)
 	}

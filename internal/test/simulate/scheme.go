@@ -59,7 +59,7 @@ func lookUpScheme(name Scheme) (schemeInfo, bool) {
 }
 
 // createDir creates the HDFS directory for files that use this redundancy scheme. The number of
-// DataNodes caps their replication factor.
+// DataNodes caps the replication factor to which an operation may raise them.
 func (s schemeInfo) createDir(ctx context.Context, cl *client.Client, dataNodes int) (workload.Dir, error) {
 	dir := workload.Dir{
 		Path:           "/" + string(s.name),
