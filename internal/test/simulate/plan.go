@@ -49,6 +49,7 @@ type Shape struct {
 	// ColinmarcCalls makes the workload's writers of replicated files make the calls of
 	// colinmarc/hdfs instead, which recovers no pipeline. It excludes SmallBlocks and NativeCalls.
 	ColinmarcCalls bool
+	BestEffort     bool          // whether a write goes on with a single DataNode, as in deploy/conf
 	Lease          time.Duration // hard limit of leases; the soft limit is half of it
 	Schemes        []Scheme
 }

@@ -76,10 +76,14 @@ func (g *planGenerator) drawDefaultTimersPlan(seed uint64) *Plan {
 		round = g.drawCrashWithoutPipelineRecovery(isUndersized)
 	case 1, 5:
 		g.drawSmallCluster(isUndersized)
+		s.ColinmarcCalls = false // its imitation has the timeouts of Redoubt's client, but not the retries
 		round = g.drawBriefDelays()
 	case 2, 6:
 		s.NameNodes, s.DataNodes, s.Clients = 3, 3, 4
 		s.Schemes = []Scheme{"replicas-3"}
+		if !s.SmallBlocks && g.rng.IntN(2) == 0 { // Hadoop's client needs the setting while a DataNode stays away
+			s.HadoopCalls, s.BestEffort = true, true
+		}
 		round = g.drawMachineFaults()
 	case 3, 7:
 		g.drawSmallCluster(isUndersized)
@@ -100,9 +104,9 @@ func (g *planGenerator) drawDefaultTimersPlan(seed uint64) *Plan {
 func (g *planGenerator) drawSmallCluster(isUndersized bool) {
 	s := &g.shape
 	s.NameNodes, s.Clients = min(s.NameNodes, 3), 4
+	g.drawClientLibrary()
 	if isUndersized {
 		g.drawUndersizedCluster()
-		g.drawClientLibrary()
 		return
 	}
 
@@ -191,16 +195,20 @@ func (g *planGenerator) drawMachineFaults() (round Round) {
 	if clients == 1 { // a concurrent change could make a read fail
 		kinds = append(kinds, readingOps...)
 	}
+	limit := maxDelayAfterFault
+	if g.shape.HadoopCalls { // it may notice a partition only by its timeout, of up to 75 s
+		limit += maxDetectionDelay
+	}
 	appendOps := func(count int, pause time.Duration, kinds ...workload.Kind) {
 		for i := range count {
 			step := g.randomOpStep(randomChoice(g.rng, kinds...))
-			step.Op.Client, step.Required, step.Within = i%clients, true, maxDelayAfterFault
+			step.Op.Client, step.Required, step.Within = i%clients, true, limit
 			round = append(round, step)
 		}
 		round[len(round)-1].Pause = pause
 	}
 	for range 3 {
-		// The longest outage outlasts the limit of an operation, which thus cannot wait for its end.
+		// The longest outage outlasts the limit of Redoubt's client, which thus cannot wait for its end.
 		duration := randomChoice[time.Duration](g.rng, 1, 10, 10, 40, 80) * time.Second
 		fault := Fault{Kind: randomChoice(g.rng, machineFaultKinds...).Kind, Pick: g.rng.Uint64(), Duration: duration}
 		appendOps(2, time.Second, workload.Open)
@@ -349,6 +357,11 @@ func (p *Plan) chooseRecoveryTimeout() time.Duration {
 func (p *Plan) countRequiredCopies() int {
 	s, faults := p.Shape, p.listFaults()
 	if p.hasOnlyMachineFaults() {
+		// With this setting, Redoubt's client need not take back a DataNode before it goes on with one.
+		// The NameNode makes Hadoop's client do so.
+		if s.BestEffort && !s.HadoopCalls {
+			return 1
+		}
 		return 2
 	}
 	if s.DefaultTimers && s.tolerance() > 0 && s.DataNodes > s.width() && len(faults) == 1 && s.hasSubstituteFor(faults[0].Fault.Kind) {

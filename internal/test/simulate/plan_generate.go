@@ -23,6 +23,10 @@ func GeneratePlan(seed uint64) *Plan {
 		s.NameCopies = namenode.DefaultNameCopies
 		s.LoseNameDirs = !s.hasOtherEnding() && rng.IntN(3) > 0
 	}
+	plan.Shape.BestEffort = plan.Shape.BestEffort || rng.IntN(4) == 0
+	if rng.IntN(8) == 0 {
+		plan.Shape.CheckpointTxns = defaultCheckpointTxns
+	}
 	return plan
 }
 
@@ -66,6 +70,9 @@ func drawPlanWithoutCopies(seed uint64) *Plan {
 	}
 	return plan
 }
+
+// defaultCheckpointTxns is the default of dfs.namenode.checkpoint.txns, which no plan reaches.
+const defaultCheckpointTxns = 1_000_000
 
 // upgradeInterval divides the seeds whose plans have a rolling upgrade.
 const upgradeInterval = 10

@@ -142,6 +142,7 @@ func (s *Shape) textFields() []textField {
 		{"hadoop-calls", &s.HadoopCalls},
 		{"native-calls", &s.NativeCalls},
 		{"colinmarc-calls", &s.ColinmarcCalls},
+		{"best-effort", &s.BestEffort},
 		{"lease", &s.Lease},
 		{"schemes", &s.Schemes},
 	}
