@@ -532,6 +532,30 @@ func TestDuplicateReplicasOnTwoVolumes(t *testing.T) {
 	require.NoError(t, err)
 }
 
+// hdfs-native and colinmarc/hdfs append under the old generation stamp. The finalized replica on
+// the other volume may be a copy that was made while this one's volume was away.
+func TestAppendedReplicaWinsOverFinalizedDuplicate(t *testing.T) {
+	for appended, other := range map[string]string{"/a": "/b", "/b": "/a"} {
+		m := vfs.NewMem()
+		require.NoError(t, openTestStore(t, testConfig(m, "/a", "/b")).Close())
+
+		s := openTestStore(t, testConfig(m, appended))
+		closed := writeReplica(t, s, 1, 5, sourceData[:1024])
+		w, err := s.Append(closed.Block, 5, 1024)
+		require.NoError(t, err)
+		require.NoError(t, writePackets(w, sourceData[:1500], 1024, 512))
+		require.NoError(t, w.Close())
+		require.NoError(t, s.Close())
+
+		s = openTestStore(t, testConfig(m, other))
+		writeReplica(t, s, 1, 5, sourceData[:1024])
+		require.NoError(t, s.Close())
+
+		kept, _ := openTestStore(t, testConfig(m, "/a", "/b")).findReplica(1)
+		require.EqualValues(t, 1500, kept.Block.Length)
+	}
+}
+
 // A disk comes back online with a replica that has since been re-created on another disk, possibly
 // because it was corrupt. The store keeps the copy that was written later.
 func TestLaterWrittenDuplicateReplicaWins(t *testing.T) {

@@ -334,7 +334,7 @@ func (s *Store) addFinalizedReplica(
 
 // resolveDuplicateReplicaLocked chooses between a replica found on vol and any replica of the same
 // block on another volume. It quarantines the loser and reports whether vol's replica won. It
-// prefers the newer generation stamp, then a finalized replica, then the longer one, then the one
+// prefers the newer generation stamp, then the longer replica, then a finalized one, then the one
 // likelier to be intact. Volumes are scanned concurrently, so the result must not depend on scan
 // order. The caller must hold s.duplicatesMu.
 //
@@ -350,7 +350,9 @@ func (s *Store) resolveDuplicateReplicaLocked(
 
 	wins := genStamp > loaded.Block.GenStamp
 	if genStamp == loaded.Block.GenStamp {
-		wins = state < loaded.State || (state == loaded.State && length > loaded.Block.Length)
+		// Some clients append under the old generation stamp, so a finalized replica may be
+		// outdated.
+		wins = length > loaded.Block.Length || (length == loaded.Block.Length && state < loaded.State)
 		if state == dfs.ReplicaFinalized && loaded.State == state && length == loaded.Block.Length {
 			wins = s.isDuplicateReplicaBetter(vol, loaded)
 		}
