@@ -30,9 +30,7 @@ type writeSettings struct {
 	interrupted   chan struct{} // wakes monitorPipeline after such an interruption; capacity 1
 	// flushedOrAppended means that readers may already depend on the file's data.
 	flushedOrAppended atomic.Bool
-	imitatesHadoop    bool // see hadoop_variants.go
-	imitatesNative    bool // likewise
-	imitatesColinmarc bool // likewise
+	imitates          datatransfer.Imitation // see hadoop_variants.go
 }
 
 // blockWriter writes one block through a pipeline of DataNodes, like DataStreamer in HDFS.
@@ -157,7 +155,7 @@ func (b *blockWriter) newWriteBlockRequest(
 	if genStamp == b.ref.GenStamp {
 		req.NewStamp = 0
 	}
-	if b.settings.imitatesHadoop {
+	if b.settings.imitates.RecoversLikeHadoop() {
 		req.Block.Length = b.settings.blockSize
 	}
 
@@ -194,7 +192,7 @@ func (b *blockWriter) write(p []byte) (int, error) {
 		n := b.cur.appendData(p[done:])
 		done += n
 		if b.cur.isFull() {
-			b.filledChunk = b.pos%int64(b.settings.sum.BytesPer) != 0 && !b.settings.imitatesHadoop
+			b.filledChunk = b.pos%int64(b.settings.sum.BytesPer) != 0 && !b.settings.imitates.RecoversLikeHadoop()
 			if err := b.sendCurrentPacket(false); err != nil {
 				return done, err
 			}
@@ -224,7 +222,7 @@ func (b *blockWriter) sendCurrentPacket(sync bool) error {
 	pkt.encodeFrame(b.settings.sum, sync, false)
 	b.cur = nil
 	b.pos = pkt.endOffset()
-	if b.settings.imitatesHadoop {
+	if b.settings.imitates.RecoversLikeHadoop() {
 		b.keepPartialChunk(pkt)
 	}
 	return b.sendPacket(pkt)

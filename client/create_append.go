@@ -161,9 +161,11 @@ func (c *Client) newWriter(
 	if dfs.ParityGroupSize(status.StoragePolicy) > 0 {
 		w.pipelineLength = 2 // a block has two replicas until it joins a parity group
 	}
-	w.imitatesColinmarc = datatransfer.HasColinmarcVariants(ctx) && status.ECPolicy == nil
-	w.imitatesHadoop = datatransfer.HasHadoopVariants(ctx) && !w.imitatesColinmarc
-	w.imitatesNative = datatransfer.HasNativeVariants(ctx)
+
+	w.imitates = datatransfer.ImitationOf(ctx)
+	if w.imitates == datatransfer.ImitateColinmarc && status.ECPolicy != nil {
+		w.imitates = datatransfer.ImitateHadoop // colinmarc/hdfs can't write a striped file
+	}
 
 	packetSize := cmp.Or(c.cfg.Write.PacketSize, int(defaults.WritePacketSize))
 	if packetSize <= 0 {

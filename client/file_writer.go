@@ -207,7 +207,7 @@ func (w *Writer) flush(sync, updateLength bool) error {
 		}
 	}
 
-	if w.imitatesColinmarc {
+	if w.imitates == datatransfer.ImitateColinmarc {
 		return w.flushWithoutAcks()
 	}
 
@@ -237,7 +237,7 @@ func (w *Writer) flush(sync, updateLength bool) error {
 	// As in Hadoop's client, the first flush through each pipeline also sends the fsync RPC, because
 	// some NameNodes do not persist a new block until then.
 	isFirst := w.block != nil && w.block.reported != w.block.ref.GenStamp
-	if updateLength || isFirst || w.imitatesNative {
+	if updateLength || isFirst || w.imitates == datatransfer.ImitateNative {
 		req := &hdfspb.FsyncRequest{
 			Src:             &w.path,
 			Client:          &w.c.holder,
@@ -280,7 +280,7 @@ func (w *Writer) Close() error {
 	if w.closed {
 		return w.err
 	}
-	if w.imitatesColinmarc {
+	if w.imitates == datatransfer.ImitateColinmarc {
 		return w.closeWithoutRecovery()
 	}
 
@@ -318,7 +318,7 @@ func (w *Writer) Abort() error {
 		w.awaitRecoveryLocked()
 		w.releaseResources()
 	}
-	if w.imitatesNative {
+	if w.imitates == datatransfer.ImitateNative {
 		w.sendStrayComplete()
 	}
 	return nil
@@ -389,7 +389,7 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 		}
 
 		bad, err := block.openPipeline(block.ref.GenStamp, datatransfer.StageSetupCreate)
-		if err != nil && w.imitatesHadoop && block.retryCreateWithout(bad) {
+		if err != nil && w.imitates.RecoversLikeHadoop() && block.retryCreateWithout(bad) {
 			err = nil
 		}
 		if err == nil {
@@ -398,7 +398,7 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 			return nil
 		}
 
-		if w.imitatesColinmarc {
+		if w.imitates == datatransfer.ImitateColinmarc {
 			w.block = block // a close names it
 			return err
 		}
@@ -502,7 +502,7 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 		ref:      blockRefWithToken(located),
 	}
 	w.latestBlock = block
-	if w.imitatesNative || w.imitatesColinmarc {
+	if w.imitates == datatransfer.ImitateNative || w.imitates == datatransfer.ImitateColinmarc {
 		return w.reopenWithSameGenStamp(block)
 	}
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/wire/datatransfer"
 )
 
 // A file such as a write-ahead log can stay open and idle for days, and the NameNode repairs only
@@ -19,7 +20,7 @@ import (
 // markDataVisibleLocked records that the file was flushed or opened for append, and starts the
 // checks of its pipeline.
 func (w *Writer) markDataVisibleLocked() {
-	if !w.flushedOrAppended.Swap(true) && !w.imitatesColinmarc {
+	if !w.flushedOrAppended.Swap(true) && w.imitates != datatransfer.ImitateColinmarc {
 		go w.monitorPipeline()
 	}
 }
@@ -111,7 +112,7 @@ func (b *blockWriter) recoverIdlePipeline(silentIndex int) error {
 	// Work on a copy, so that a failure leaves b with its old pipeline.
 	trial := *b
 	trial.pipe, trial.acked = nil, b.pipe.acked
-	if !b.settings.imitatesHadoop {
+	if !b.settings.imitates.RecoversLikeHadoop() {
 		trial.minNodes = min(len(b.nodes), max(2, b.settings.replication))
 	}
 	trial.nodes, trial.failed = slices.Clone(b.nodes), b.failed.clone()

@@ -67,7 +67,7 @@ func (b *blockWriter) recoverPipeline(cause error, next *packet) error {
 		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Canceled, Err: err}
 	}
 	// A striped write drops a failed internal block instead of recovering it.
-	if b.ref.ID.IsStriped() || b.settings.imitatesColinmarc {
+	if b.ref.ID.IsStriped() || b.settings.imitates == datatransfer.ImitateColinmarc {
 		returnPacketsToPool(unacked)
 		return cause
 	}
@@ -147,7 +147,7 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 // trySetupPipeline makes one attempt to set up a pipeline without the DataNode at badNodeIndex. On
 // failure, it returns the index of the DataNode now at fault, or -1 if a retry is pointless.
 func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIndex int, err error) {
-	isClosing := b.stage == datatransfer.StageClose && !b.settings.imitatesHadoop
+	isClosing := b.stage == datatransfer.StageClose && !b.settings.imitates.RecoversLikeHadoop()
 	if isClosing && (isBrokenLinkError(cause) || isIsolatedNodeError(cause)) {
 		badNodeIndex = -1 // both ends have all data, and no longer need the link
 	}
@@ -334,7 +334,7 @@ func (b *blockWriter) fetchExtendedPipeline(
 		ClientName:           &b.settings.c.holder,
 		ExistingStorageUuids: storages,
 		FileId:               new(uint64(b.settings.file)),
-		NoWait:               new(!b.settings.imitatesHadoop || b.isCopy),
+		NoWait:               new(!b.settings.imitates.RecoversLikeHadoop() || b.isCopy),
 	}
 
 	var resp hdfspb.BlockResponse

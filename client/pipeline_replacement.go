@@ -68,7 +68,7 @@ func (b *blockWriter) requiresMoreNodesThan(count int) bool {
 		return true
 	}
 
-	isPolicyBinding := cfg.Replace == ReplaceAlways || b.settings.imitatesHadoop
+	isPolicyBinding := cfg.Replace == ReplaceAlways || b.settings.imitates.RecoversLikeHadoop()
 	acceptsFewer := cfg.BestEffort || cfg.MinReplication != 0
 	return isPolicyBinding && !acceptsFewer && b.settings.wantsMoreNodesThan(count)
 }
@@ -78,7 +78,7 @@ func (s *writeSettings) wantsMoreNodesThan(count int) bool {
 	switch policy := s.c.cfg.Write.Replace; {
 	case policy == ReplaceNever:
 		return false
-	case policy == ReplaceDefault && s.imitatesHadoop:
+	case policy == ReplaceDefault && s.imitates.RecoversLikeHadoop():
 		hasLostHalf := count <= s.replication/2
 		isVisibleAndShort := s.flushedOrAppended.Load() && count < s.replication
 		return s.replication >= 3 && (hasLostHalf || isVisibleAndShort)
@@ -88,7 +88,7 @@ func (s *writeSettings) wantsMoreNodesThan(count int) bool {
 
 // takesBackDatanodes reports whether a working pipeline is rebuilt to add a DataNode.
 func (s *writeSettings) takesBackDatanodes() bool {
-	return s.c.cfg.Write.Replace != ReplaceNever && !s.imitatesHadoop && !s.imitatesColinmarc
+	return s.c.cfg.Write.Replace != ReplaceNever && s.imitates == datatransfer.ImitateNone
 }
 
 // canGrow reports whether to try to add a DataNode. If none or all of the block's data has been
@@ -106,7 +106,7 @@ func (b *blockWriter) fillPipeline() error {
 
 	err := b.addReplacementDatanode(true)
 	switch {
-	case err == nil && !b.settings.imitatesHadoop:
+	case err == nil && !b.settings.imitates.RecoversLikeHadoop():
 		b.addOptionalDatanodes()
 	case !b.requiresMoreNodesThan(len(b.nodes)):
 		err = nil

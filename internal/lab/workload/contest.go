@@ -292,7 +292,7 @@ func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) e
 	}
 
 	// The imitation of hdfs-native asks the NameNode to close the file, and ignores the result.
-	if err != nil && datatransfer.HasNativeVariants(ctx) {
+	if err != nil && datatransfer.ImitationOf(ctx) == datatransfer.ImitateNative {
 		abandon := call{client: co.id, verb: verbAbandon, name: pathIndex, lease: open.lease}
 		_, _ = race.runAndRecordCall(abandon, func(*call) error { // this only returns errWriteFailed
 			return errors.Join(out.Abort(), errWriteFailed)

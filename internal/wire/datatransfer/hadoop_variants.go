@@ -2,35 +2,46 @@ package datatransfer
 
 import "context"
 
-type hadoopVariantsKey struct{}
+// Imitation names the client whose calls the writers of package client make. It exists for tests of
+// the servers.
+type Imitation uint8
 
-// WithHadoopVariants returns a context under which the writers of package client make the calls of
-// Hadoop's client wherever the two differ. It exists for tests of the servers.
-func WithHadoopVariants(ctx context.Context) context.Context {
-	return context.WithValue(ctx, hadoopVariantsKey{}, true)
+// The clients that a writer can imitate.
+const (
+	ImitateNone      Imitation = iota
+	ImitateHadoop              // Hadoop's client
+	ImitateNative              // hdfs-native
+	ImitateColinmarc           // colinmarc/hdfs
+)
+
+// RecoversLikeHadoop reports whether the client recovers its pipelines as Hadoop's does.
+func (i Imitation) RecoversLikeHadoop() bool { return i == ImitateHadoop || i == ImitateNative }
+
+type imitationKey struct{}
+
+// ImitationOf returns the client that the writers imitate under ctx.
+func ImitationOf(ctx context.Context) Imitation {
+	imitation, _ := ctx.Value(imitationKey{}).(Imitation)
+	return imitation
 }
 
-// HasHadoopVariants reports whether ctx derives from a result of WithHadoopVariants.
-func HasHadoopVariants(ctx context.Context) bool { return ctx.Value(hadoopVariantsKey{}) != nil }
+// WithHadoopVariants returns a context under which the writers of package client make the calls of
+// Hadoop's client wherever the two differ.
+func WithHadoopVariants(ctx context.Context) context.Context {
+	return context.WithValue(ctx, imitationKey{}, ImitateHadoop)
+}
 
-type nativeVariantsKey struct{}
+// HasHadoopVariants reports whether the writers imitate any client under ctx.
+func HasHadoopVariants(ctx context.Context) bool { return ImitationOf(ctx) != ImitateNone }
 
 // WithNativeVariants is like WithHadoopVariants, but the writers also append and give up as
 // hdfs-native does.
 func WithNativeVariants(ctx context.Context) context.Context {
-	return context.WithValue(WithHadoopVariants(ctx), nativeVariantsKey{}, true)
+	return context.WithValue(ctx, imitationKey{}, ImitateNative)
 }
-
-// HasNativeVariants reports whether ctx derives from a result of WithNativeVariants.
-func HasNativeVariants(ctx context.Context) bool { return ctx.Value(nativeVariantsKey{}) != nil }
-
-type colinmarcVariantsKey struct{}
 
 // WithColinmarcVariants is like WithHadoopVariants, but the writers of replicated files make the
 // calls of colinmarc/hdfs, which survives no failure of a DataNode.
 func WithColinmarcVariants(ctx context.Context) context.Context {
-	return context.WithValue(WithHadoopVariants(ctx), colinmarcVariantsKey{}, true)
+	return context.WithValue(ctx, imitationKey{}, ImitateColinmarc)
 }
-
-// HasColinmarcVariants reports whether ctx derives from a result of WithColinmarcVariants.
-func HasColinmarcVariants(ctx context.Context) bool { return ctx.Value(colinmarcVariantsKey{}) != nil }
