@@ -100,6 +100,9 @@ func (w *Writer) writeLocked(p []byte) (int, error) {
 		}
 		return n, nil
 	}
+	if w.imitates == datatransfer.ImitateColinmarc {
+		return w.writeWithoutRecovery(p)
+	}
 
 	if partial := w.partial; partial != nil && len(p) > 0 {
 		w.partial = nil
@@ -399,7 +402,7 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 		}
 
 		if w.imitates == datatransfer.ImitateColinmarc {
-			w.block = block // a close names it
+			w.block = block // the next call takes it up again
 			return err
 		}
 		if w.ctx.Err() != nil {
@@ -472,7 +475,8 @@ func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error
 			return &located, nil
 		}
 
-		if !dfs.Is(err, dfs.NotReplicatedYet) || try >= w.c.cfg.Write.CloseRetries {
+		mayRetry := try < w.c.cfg.Write.CloseRetries && w.imitates != datatransfer.ImitateColinmarc
+		if !dfs.Is(err, dfs.NotReplicatedYet) || !mayRetry {
 			return nil, err
 		}
 		if err := backoff.Sleep(w.ctx, delays.NextBackOff()); err != nil {

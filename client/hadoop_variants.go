@@ -36,8 +36,11 @@ import (
 // colinmarc/hdfs 2.4:
 //
 //	append            keeps the generation stamp and the pipeline
-//	failed creation   neither retries nor abandons the block
+//	addBlock          is not retried, and only the first call names the previous block
+//	failed creation   keeps the block, and tries the same DataNodes again in the next write
 //	failed DataNode   ends the stream, without a pipeline recovery
+//	write             can be repeated, and at the end of the block calls addBlock whatever has
+//	                  become of the stream
 //	flush, sync       send the buffered bytes, but wait for no acknowledgement
 //	close             can be repeated, and then calls complete whatever has become of the stream
 
@@ -92,31 +95,89 @@ func (w *Writer) sendStrayComplete() {
 	_, _ = w.c.callRPCReturningBool(ctx, "complete", req) // only its effect on the file matters
 }
 
+// writeWithoutRecovery is the write of colinmarc/hdfs, which remembers no error. It finishes a full
+// block only when more bytes follow.
+func (w *Writer) writeWithoutRecovery(p []byte) (done int, err error) {
+	for done < len(p) {
+		if err := w.prepareBlockWithoutRecovery(); err != nil {
+			return done, err
+		}
+
+		// A failed stream still counts the bytes that it is given.
+		b := w.block
+		if b.pipe == nil {
+			lost := min(int64(len(p)-done), w.blockSize-b.length())
+			b.pos += lost
+			return done + int(lost), dfs.Errorf(dfs.Unavailable, "the pipeline of %s has failed", w.path)
+		}
+
+		n, err := b.write(p[done:])
+		done += n
+		if err != nil {
+			return done, err
+		}
+	}
+	return done, nil
+}
+
+// prepareBlockWithoutRecovery makes w.block a block that is not full, and whose pipeline has been
+// set up. That pipeline may have failed since.
+func (w *Writer) prepareBlockWithoutRecovery() error {
+	if w.block != nil && w.block.length() == w.blockSize {
+		if err := w.finishBlockWithoutRecovery(); err != nil {
+			return err
+		}
+	}
+
+	switch b := w.block; {
+	case w.partial != nil:
+		if err := w.reopenLastBlockForAppend(w.partial); err != nil {
+			return err
+		}
+		w.blockOffset -= w.partial.Length
+		w.partial = nil
+	case b == nil:
+		defer func() { w.last = nil }() // only the first attempt names the previous block
+		return w.allocateBlockAndOpenPipeline(failedNodes{})
+	case b.stage == datatransfer.StageSetupCreate:
+		if _, err := b.openPipeline(b.ref.GenStamp, datatransfer.StageSetupCreate); err != nil {
+			return err
+		}
+		b.stage = datatransfer.StageStreaming
+	}
+	return nil
+}
+
+// finishBlockWithoutRecovery ends a block as colinmarc/hdfs does. Only the first call that meets a
+// failed stream returns its error. The next one takes the block for finished, with all bytes that
+// the application has written to it.
+func (w *Writer) finishBlockWithoutRecovery() error {
+	if w.block.pipe != nil {
+		if err := w.block.finishBlock(); err != nil {
+			return err
+		}
+	}
+	if _, err := w.block.fetchNewGenStamp(); err != nil { // that client never uses the result
+		return err
+	}
+	w.recordFinishedBlock()
+	return nil
+}
+
 // flushWithoutAcks is the flush of colinmarc/hdfs, which promises nothing.
 func (w *Writer) flushWithoutAcks() error {
 	if w.block == nil || w.block.cur == nil {
 		return nil
 	}
-	if err := w.block.sendCurrentPacket(false); err != nil {
-		return w.recordFirstError(err)
-	}
-	return nil
+	return w.block.sendCurrentPacket(false)
 }
 
-// closeWithoutRecovery is the close of colinmarc/hdfs. Only the first call that meets a failed
-// stream returns its error. The next one reports the block as finished, with all bytes that the
-// application has written to it.
+// closeWithoutRecovery is the close of colinmarc/hdfs, which can be repeated.
 func (w *Writer) closeWithoutRecovery() error {
-	if b := w.block; b != nil {
-		if b.pipe != nil {
-			if err := b.finishBlock(); err != nil {
-				return err
-			}
-		}
-		if _, err := b.fetchNewGenStamp(); err != nil { // that client never uses the result
+	if w.block != nil {
+		if err := w.finishBlockWithoutRecovery(); err != nil {
 			return err
 		}
-		w.recordFinishedBlock()
 	}
 
 	req := &hdfspb.CompleteRequest{Src: &w.path, ClientName: &w.c.holder, FileId: new(uint64(w.file))}

@@ -46,8 +46,9 @@ type Config struct {
 	// block, so the malicious user attacks only the NameNode.
 	BlockTokens bool
 	// ColinmarcCalls makes the writers of files behave like a program that uses colinmarc/hdfs: a
-	// flush acknowledges nothing, and after an error the program closes the file once more. See
-	// datatransfer.WithColinmarcVariants. Their clients must not send small blocks in one message.
+	// flush acknowledges nothing, and after an error the program writes again, and closes the file
+	// once more. See datatransfer.WithColinmarcVariants. Their clients must not send small blocks in
+	// one message.
 	ColinmarcCalls bool
 	// LeaseSoftLimit is the NameNodes' soft limit for leases; 0 means one minute.
 	LeaseSoftLimit time.Duration

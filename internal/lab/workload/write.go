@@ -209,7 +209,11 @@ func (r *opRun) pickFlushMode(f *file) postWriteAction {
 // when ctx is done.
 func (r *opRun) writeAndFinish(ctx context.Context, wr *writer, data []byte, action postWriteAction) error {
 	defer context.AfterFunc(ctx, wr.cancel)()
-	_, err := wr.Write(data)
+	written, err := wr.Write(data)
+	if err != nil && r.w.cfg.ColinmarcCalls {
+		err = writeAfterError(wr, data[written:], err)
+	}
+
 	isWritten := err == nil
 	switch {
 	case !isWritten:
@@ -227,6 +231,23 @@ func (r *opRun) writeAndFinish(ctx context.Context, wr *writer, data []byte, act
 		if wr.Close() == nil && isWritten && action == endClose {
 			return nil
 		}
+	}
+	return err
+}
+
+// writeAfterError writes the rest of the data after a write has failed with err, and returns the
+// last error, or nil if a write succeeds.
+//
+// It gives up when a write takes no bytes. colinmarc/hdfs has then forgotten its block, and could
+// be given the same one again. If a power failure had destroyed the replicas, later bytes would
+// take the place of those that the program knows to have failed.
+func writeAfterError(wr *writer, rest []byte, err error) error {
+	for len(rest) > 0 {
+		var written int
+		if written, err = wr.Write(rest); written == 0 {
+			break
+		}
+		rest = rest[written:]
 	}
 	return err
 }
