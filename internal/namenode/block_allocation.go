@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strconv"
+	"strings"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
@@ -21,8 +23,9 @@ import (
 //	... [ complete ][ must be replicated ][ previous: just finished ][ new ]
 //
 // AddBlock waits briefly until the second-to-last block has minimum replication. It does not wait
-// for the last block, since that would stall every writer at every block. The exception is with
-// block tokens: a DataNode must then confirm the last block's length, which quotas count.
+// for the last block, since that would stall every writer at every block. But a DataNode must
+// confirm that block's length with block tokens, because quotas count it, and for a writer that may
+// not have finished the block.
 //
 // If the new block is refused, such as by a quota, the previous one is committed nevertheless.
 func (n *NameNode) AddBlock(
@@ -39,16 +42,21 @@ func (n *NameNode) AddBlock(
 		if err != nil {
 			return false, err
 		}
-		return n.hasMinReplicationLocked(n.blocksAwaitingMinReplicationLocked(file.ID, req.Previous)), nil
+		return n.hasMinReplicationLocked(n.blocksAwaitingMinReplicationLocked(file.ID, req)), nil
 	}
 	awaitedBlocks := func() []dfs.Block {
 		file, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
 		if err != nil {
 			return nil
 		}
-		return n.blocksAwaitingMinReplicationLocked(file.ID, req.Previous)
+		return n.blocksAwaitingMinReplicationLocked(file.ID, req)
 	}
-	ok, err := n.waitForReplicas(ctx, isReplicated, awaitedBlocks)
+
+	timeout := n.cfg.Files.AddBlockWait
+	if mayNameUnfinishedBlock(req.Holder) {
+		timeout = unfinishedBlockTimeout
+	}
+	ok, err := n.waitForReplicasAtMost(ctx, timeout, isReplicated, awaitedBlocks)
 	if err != nil {
 		return nil, err
 	}
@@ -79,14 +87,32 @@ func (n *NameNode) AddBlock(
 	return r.attachBlockToken(n.recordNewBlockPipeline(r, added, targets), token.ModeWrite), nil
 }
 
+// mayNameUnfinishedBlock reports whether a lease holder may ask for a new block although it has
+// failed to finish the previous one. colinmarc/hdfs does, if a program writes again after an error.
+//
+// Such a block must not be committed. Only a file's last block is ever recovered, so nothing would
+// finalize its replicas. Nor could a later repair save it, since the writer's length includes bytes
+// that it never sent.
+func mayNameUnfinishedBlock(holder string) bool { return strings.HasPrefix(holder, "go-hdfs-") }
+
+// unfinishedBlockTimeout is how long addBlock waits for the report that such a writer has finished
+// its block. DataNodes send it before their last acknowledgment, so a healthy writer seldom waits.
+//
+// colinmarc/hdfs does not retry, so the wait must outlast a delay of 50 s. It also renews no lease
+// during a call, so the wait must end within the default soft limit.
+const unfinishedBlockTimeout = 55 * time.Second
+
 // blocksAwaitingMinReplicationLocked returns the blocks that must reach minimum replication before
 // the file gets a new block. It returns nil for a retried addBlock call.
-func (n *NameNode) blocksAwaitingMinReplicationLocked(file dfs.InodeID, previous *dfs.Block) []dfs.Block {
+func (n *NameNode) blocksAwaitingMinReplicationLocked(file dfs.InodeID, req *protocol.AddBlockRequest) []dfs.Block {
+	previous := req.Previous
 	last, ok := n.ns.LastBlock(file)
 	if !ok || previous == nil || previous.ID != last.ID {
 		return nil
 	}
-	if n.blockTokens != nil && previous.GenStamp == last.GenStamp {
+
+	needsConfirmation := n.blockTokens != nil || mayNameUnfinishedBlock(req.Holder)
+	if needsConfirmation && previous.GenStamp == last.GenStamp {
 		return n.collectIncompleteBlocksLocked(nil, file, previous)
 	}
 

@@ -103,6 +103,7 @@ type FileConfig struct {
 	AccessTimePrecision time.Duration
 	// AddBlockWait is how long addBlock, append and complete wait for a replica to be reported
 	// before they fail or return false. The default is 2 s; a negative value disables the wait.
+	// See unfinishedBlockTimeout for an exception.
 	AddBlockWait time.Duration
 	// NoDegradedAppends keeps the NameNode from lowering the replication in the response to an
 	// append. It is the opposite of redoubt.namenode.append.degraded.enabled.

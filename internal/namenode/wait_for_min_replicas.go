@@ -17,13 +17,20 @@ import (
 func (n *NameNode) waitForReplicas(
 	ctx context.Context, ready func() (bool, error), blocks func() []dfs.Block,
 ) (bool, error) {
+	return n.waitForReplicasAtMost(ctx, n.cfg.Files.AddBlockWait, ready, blocks)
+}
+
+// waitForReplicasAtMost is waitForReplicas with another timeout.
+func (n *NameNode) waitForReplicasAtMost(
+	ctx context.Context, timeout time.Duration, ready func() (bool, error), blocks func() []dfs.Block,
+) (bool, error) {
 	check := func() (bool, error) {
 		n.nsMu.RLock()
 		defer n.nsMu.RUnlock()
 		return ready()
 	}
 	ok, err := check()
-	if ok || err != nil || n.cfg.Files.AddBlockWait < 0 {
+	if ok || err != nil || timeout < 0 {
 		return ok, err
 	}
 
@@ -36,7 +43,7 @@ func (n *NameNode) waitForReplicas(
 	n.active.arrivals.Subscribe(arrived, awaited)
 	defer n.active.arrivals.Unsubscribe(arrived, awaited)
 
-	timer := time.NewTimer(n.cfg.Files.AddBlockWait)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	for {
 		// Check after subscribing, so that a replica reported in between is not missed.

@@ -151,3 +151,75 @@ func TestUnfinishedReplicaIsReplacedOnceItsDataNodeWouldBeStale(t *testing.T) {
 		require.Equal(s.t, 3, s.countReadableReplicas())
 	})
 }
+
+// A program that writes on after an error reaches the end of the block, and asks for the next one.
+func TestWriteAfterErrorHidesNoEarlierBytes(t *testing.T) {
+	for name, c := range map[string]struct {
+		dataNodes        int
+		policy           string
+		isNew            bool // the file has no closed bytes
+		unsent           int  // bytes that the block lacks when its pipeline fails
+		restartsNameNode bool
+	}{
+		"full block":       {dataNodes: 3, policy: "HOT"},
+		"unsent bytes":     {dataNodes: 3, policy: "HOT", unsent: 1000},
+		"new file":         {dataNodes: 3, policy: "HOT", isNew: true},
+		"one DataNode":     {dataNodes: 1, policy: "HOT"},
+		"RAID-5":           {dataNodes: 4, policy: "RAID5-2"},
+		"NameNode restart": {dataNodes: 3, policy: "HOT", restartsNameNode: true},
+	} {
+		runRecoveryTest(t, name, withDefaultTimers(c.dataNodes, 3), func(s *recoveryFixture) {
+			require.NoError(s.t, s.client.SetStoragePolicy(s.ctx, "/", c.policy))
+			s.imitateColinmarc()
+			if !c.isNew {
+				s.appendRecord()
+			}
+			s.createOrAppendFile()
+			s.writeAndFlush(BlockSize - len(s.data) - c.unsent)
+			time.Sleep(time.Second)
+
+			first := s.pipeline()[0]
+			s.killNodes(first)
+			s.restartNodes(first)
+			if c.restartsNameNode {
+				s.restartFromCheckpoint()
+			}
+
+			for range 5 {
+				_, err := s.writer.Write(make([]byte, BlockSize))
+				require.Error(s.t, err)
+			}
+			require.Error(s.t, s.writer.Close())
+			s.requireWrittenDataReadable()
+			s.requireNothingLost()
+		})
+	}
+}
+
+// colinmarc/hdfs does not retry addBlock, so the NameNode must outwait the delay.
+func TestLateReportsFailNoColinmarcWriter(t *testing.T) {
+	const delay = 50 * time.Second
+	for _, lateNodes := range []int{2, 3} {
+		runRecoveryTest(t, fmt.Sprint(lateNodes), withDefaultTimers(3, 3), func(s *recoveryFixture) {
+			s.imitateColinmarc()
+			s.createOrAppendFile()
+			s.write(BlockSize)
+
+			setDelayed := func(isDelayed bool) {
+				for _, n := range s.DataNodes[:lateNodes] {
+					s.Net.SetPartitioned(n.IP, s.NameNodes[0].IP, isDelayed)
+				}
+			}
+			setDelayed(true)
+			defer time.AfterFunc(delay, func() { setDelayed(false) }).Stop()
+
+			began := time.Now()
+			s.write(2 * BlockSize)
+			if lateNodes < len(s.DataNodes) {
+				require.Less(s.t, time.Since(began), time.Second, "one report suffices")
+			}
+			require.NoError(s.t, s.writer.Close())
+			s.requireWrittenDataReadable()
+		})
+	}
+}
