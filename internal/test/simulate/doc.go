@@ -45,6 +45,7 @@
 //     the file is erasure-coded. That library recovers no pipeline, and writes no such files.
 //   - The redundancy of an open block is checked while it is written only beside a lasting fault,
 //     or on three machines. Otherwise it is checked once it is closed.
+//   - With best-effort, a flush of Redoubt's client needs only one copy, even on three machines.
 //   - The redundancy of a block is not watched for losses in a plan with a scheme that tolerates
 //     none, or beyond the least tolerance of the plan's schemes. Nor is it while a replica has a
 //     newer generation stamp, or once a fault of the round has destroyed data on a DataNode that
