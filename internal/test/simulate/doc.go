@@ -68,7 +68,7 @@
 //   - In about half of the plans, scrubs run every 20 or 45 seconds. The others have neither scrubs
 //     nor silent corruption of replicas, and do not check the stripe units of an array's old disk.
 //   - As in HDFS, fsck counts the replicas on a stale DataNode until it is dead. It may list the
-//     failed targets of an open block group for 45 seconds.
+//     failed targets of an open file's committed block or block group for 45 seconds.
 //   - Until the end of the round, a node's term, vote and epoch are not checked for durability if a
 //     fault has destroyed the file that holds them, nor its edits if a fault has destroyed any
 //     file. A DataNode that starts after such a fault may have forgotten its epoch.

@@ -221,7 +221,9 @@ func (in *Inspector) checkNewReplicas(n *Node) {
 	in.withLock(func() { ids = slices.Sorted(maps.Keys(in.nodeStateLocked(n).unchecked)) })
 	for _, id := range ids {
 		b, path, err := in.lastActiveNameNode().FsckBlock(fsckCaller, id)
-		if b.Complete && b.EC != nil && isFileOpen(in.lastActiveNameNode(), path) {
+		var mayHaveFailed bool
+		in.withLock(func() { mayHaveFailed = in.mayBeFailedTargetLocked(n, &b) })
+		if b.Complete && mayHaveFailed && isFileOpen(in.lastActiveNameNode(), path) {
 			continue // fsck may still list failed targets; see auditFsck
 		}
 		in.withLock(func() {
@@ -236,6 +238,13 @@ func (in *Inspector) checkNewReplicas(n *Node) {
 			}
 		})
 	}
+}
+
+// mayBeFailedTargetLocked reports whether the writer of b may have gone on without n's replica, and
+// yet left n in the pipeline. The writer of a block group does that, and so does colinmarc/hdfs.
+func (in *Inspector) mayBeFailedTargetLocked(n *Node, b *protocol.BlockHealth) bool {
+	isUnfinalized := func(r diskReplica) bool { return !r.finalized }
+	return b.EC != nil || slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), isUnfinalized)
 }
 
 // isFileOpen reports whether a file exists and is under construction.
@@ -434,9 +443,9 @@ func (in *Inspector) auditFsck() {
 				}
 				isStale := r.Condition == protocol.ReplicaStaleNode
 				in.auditReplicaLocked(miscountedReplica{nameNode: nn, node: n, block: stored, down: r.NodeDown, stale: isStale}, previous)
-				// For a committed block group, fsck lists all targets, including failed ones that
-				// never finalize their replicas.
-				if b.EC == nil || !b.fileIsOpen {
+				// For a committed block, fsck lists all targets, including failed ones that never
+				// finalize their replicas.
+				if !b.fileIsOpen || !in.mayBeFailedTargetLocked(n, &b.BlockHealth) {
 					in.checkDurableReplicaLocked(n, stored)
 				}
 			}
