@@ -200,7 +200,7 @@ func TestRecoverFromLeadsToOneChangeAndNotBack(t *testing.T) {
 	require.Contains(t, out, fmt.Sprintf(
 		"loses: no change of the name directory, and gains 1 change. Their histories diverge after transaction %d\n",
 		shared))
-	require.Contains(t, out, "To keep the restored one, run: "+forceExitCommand)
+	require.Regexp(t, "Keep this namespace, .*"+forceExitCommand, out)
 
 	out = runRecover("--from", all)
 	require.NotContains(t, out, "To restore the first copy")

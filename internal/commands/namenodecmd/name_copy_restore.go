@@ -395,8 +395,8 @@ func (t offlineTool) adviseAfterRestore(hasLeftHistory bool) {
 		"Start the NameNode or the minicluster as usual, and any DataNode that has exited.")
 
 	if hasLeftHistory {
-		fmt.Fprintln(t.Out, "The NameNode may stay in safe mode, because DataNodes have seen the namespace that you "+
-			"have just left. To keep the restored one, run: "+forceExitCommand)
+		fmt.Fprintln(t.Out, "Keep this namespace, although fs status may name a copy of the one that you have just "+
+			"left. If the NameNode stays in safe mode, run: "+forceExitCommand)
 	} else {
 		fmt.Fprintln(t.Out, "If the DataNodes have seen later changes, the NameNode stays in safe mode, "+
 			"and fs status says how to go on.")
