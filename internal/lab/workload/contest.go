@@ -263,11 +263,16 @@ func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) e
 		return err
 	}
 
+	openedSize := int(out.Size())
 	writeAndFinish := func(callVerb verb, data []byte, finish func() error) error {
 		c := call{client: co.id, verb: callVerb, name: pathIndex, lease: open.lease}
 		c.length = int(out.Size()) + len(data)
-		_, err := race.runAndRecordCall(c, func(*call) error {
+		_, err := race.runAndRecordCall(c, func(c *call) error {
+			isReopening := openVerb == verbAppend && int(out.Size()) == openedSize
 			if _, err := out.Write(data); err != nil {
+				if isReopening { // a writer that finds too few DataNodes closes the file again
+					c.verb = verbAbandon
+				}
 				return err
 			}
 			return finish()

@@ -19,7 +19,7 @@ const (
 	verbAppend    verb = "append"
 	verbSync      verb = "write and sync"
 	verbClose     verb = "write and close"
-	verbAbandon   verb = "abandon" // as hdfs-native does: it tries to close the file after a failed write
+	verbAbandon   verb = "abandon" // a writer tries to close the file after a failed write
 	verbTruncate  verb = "truncate"
 	verbRename    verb = "rename away" // onto the other of the two paths, overwriting it
 	verbDelete    verb = "delete"
