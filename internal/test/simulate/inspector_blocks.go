@@ -303,11 +303,15 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd protocol.Command) {
 				}
 			}
 		}
+
+		// A volume that has failed at the start, even for lack of space, may be the only one with
+		// the epoch.
+		hadDiskError := len(state.failedDisks) > 0 || n.currentIncarnation().hadDiskError.Load()
 		switch {
 		case epoch > state.epoch:
 			state.epoch = epoch
 			in.checkDurableEpochLocked(n)
-		case cmd.Kind == protocol.CmdNone && len(state.failedDisks) == 0:
+		case cmd.Kind == protocol.CmdNone && !hadDiskError:
 			in.addViolationLocked(checkEpoch, "%v had forgotten epoch %s", n, protocol.FormatEpoch(state.epoch))
 		}
 	})
