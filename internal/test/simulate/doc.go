@@ -72,8 +72,8 @@
 //   - Until the end of the round, a node's term, vote and epoch are not checked for durability if a
 //     fault has destroyed the file that holds them, nor its edits if a fault has destroyed any
 //     file. A DataNode that starts after such a fault may have forgotten its epoch.
-//   - A DataNode may also have forgotten its epoch after a disk error, or if only a volume that is
-//     left out has it.
+//   - A DataNode may also have forgotten its epoch after a disk error, if a volume has stalled at
+//     its start, or if only a volume that is left out has it.
 //   - A replica need not be durable if a fault has destroyed its record in the write-ahead log,
 //     until the next checkpoint, or permanently if the fault has emptied the segment.
 //   - Until the end of the round, a DataNode on which a fault has destroyed data is not checked for

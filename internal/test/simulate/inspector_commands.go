@@ -136,9 +136,12 @@ func (in *Inspector) checkRegistrationLocked(call RPC, req *control.RegisterRequ
 		s.process = req.Process
 		clear(s.reported)
 	}
+
+	// A start goes on without a volume that has stalled, and that may be the one with the epoch.
+	hasFailed := func(report dfs.StorageReport) bool { return report.Failed }
+	mayLackVolume := n.currentIncarnation().hadDiskError.Load() || slices.ContainsFunc(req.Storages, hasFailed)
 	stored := in.nodeStateLocked(n).epochAtStart
-	hadDiskError := n.currentIncarnation().hadDiskError.Load()
-	if req.ServedEpoch < stored && !in.commands.processes[req.Process] && !hadDiskError {
+	if req.ServedEpoch < stored && !in.commands.processes[req.Process] && !mayLackVolume {
 		in.addViolationLocked(checkEpoch, "%v starts with epoch %s, but a volume has %s",
 			n, protocol.FormatEpoch(req.ServedEpoch), protocol.FormatEpoch(stored))
 	}
