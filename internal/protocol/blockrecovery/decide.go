@@ -13,7 +13,8 @@
 // members show their replicas, its length is therefore a proof only with a second source.
 //
 // A recovery waits for a silent member only until it is stale. The length is then unproven: every
-// member has the synced bytes, and a longer replica is kept if it returns.
+// member has the synced bytes, unless it has missed an append under the same generation stamp, and
+// a longer replica is kept if it returns.
 //
 // A length that the writer reports for an open block is only a hint, because the DataNodes may not
 // have synced those bytes. Only the length of a commit, a truncate or an earlier close is binding.

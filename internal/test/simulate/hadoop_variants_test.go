@@ -71,3 +71,28 @@ func TestReplicaThatMissedAppendWithSameGenStampHidesNoBytes(t *testing.T) {
 		s.requireWrittenDataReadable()
 	})
 }
+
+// Only one of two DataNodes receives an append. Then the other is the only one that runs. Its
+// replica looks like one that has lost flushed bytes in a power failure.
+func TestSyncedBytesSurviveRecoveryFromReplicaThatMissedAppend(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(2, 3), func(s *recoveryFixture) {
+		s.ctx = datatransfer.WithNativeVariants(s.ctx)
+		s.appendRecord()
+		closed := s.data
+		s.killNodes(s.DataNodes[0])
+		time.Sleep(time.Minute)
+		s.createOrAppendFile()
+		s.writeAndSync(10, true)
+
+		s.killWriter()
+		s.killNodes(s.DataNodes[1])
+		s.restartNodes(s.DataNodes[0])
+		require.True(s.t, s.recoverLease(2*time.Minute))
+		s.requireContents("/f", closed)
+		require.Contains(s.t, s.runFsck(), "UNPROVEN length")
+
+		s.restartNodes(s.DataNodes[1])
+		time.Sleep(time.Hour) // a repair must not delete the longer replica
+		require.Contains(s.t, s.runFsck(), "has 10 more")
+	})
+}
