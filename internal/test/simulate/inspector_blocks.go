@@ -514,7 +514,8 @@ func listBlocks(ctx context.Context, nn *namenode.NameNode) ([]namespaceBlock, e
 	}
 	var blocks []namespaceBlock
 	index := map[dfs.BlockID]int{}
-	highest := map[dfs.InodeID]int{} // each file's highest replication factor in any snapshot
+	highest := map[dfs.InodeID]int{}       // each file's highest replication factor in any snapshot
+	highestFactor := map[dfs.InodeID]int{} // as it was set, even if the file has parity
 	add := func(b namespaceBlock) {
 		if i, ok := index[b.ID]; ok {
 			blocks[i].replication = max(blocks[i].replication, b.replication)
@@ -531,6 +532,7 @@ func listBlocks(ctx context.Context, nn *namenode.NameNode) ([]namespaceBlock, e
 			}
 			file := f.ID.WithoutSnapshot()
 			highest[file] = max(highest[file], replication)
+			highestFactor[file] = max(highestFactor[file], int(f.Replication))
 			for _, b := range f.Blocks {
 				if root != "/" { // a snapshot may see an older version of the block
 					b, _, _ = nn.FsckBlock(fsckCaller, b.ID)
@@ -553,6 +555,9 @@ func listBlocks(ctx context.Context, nn *namenode.NameNode) ([]namespaceBlock, e
 	for i, b := range blocks {
 		if !b.onlyInSnapshot {
 			blocks[i].replication = max(b.replication, highest[b.file])
+		}
+		if b.appendReplication > 0 {
+			blocks[i].appendReplication = highestFactor[b.file]
 		}
 	}
 	for _, g := range nn.ParityGroups() {
