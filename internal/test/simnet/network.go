@@ -71,6 +71,9 @@ type Host struct {
 	n    *Network
 	ip   string
 	down FailureMode // how the host failed, or 0 while alive; guarded by n.mu
+
+	canceledDials    int       // length of the latest series of canceled dials; guarded by n.mu
+	lastCanceledDial time.Time // guarded by n.mu
 }
 
 // NewHost starts a host with the given IP address. Any previous host with that address must be
@@ -223,11 +226,8 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	flight := 2 * n.randomLatencyLocked()
 	n.mu.Unlock()
 
-	began := time.Now()
 	if err := backoff.Sleep(ctx, flight); err != nil {
-		// Even a canceled dial takes time. A caller that retries without a delay, as Raft does while
-		// it transfers the leadership, would otherwise stop the virtual clock.
-		time.Sleep(n.latency - time.Since(began))
+		h.delayRepeatedCanceledDials()
 		return nil, err
 	}
 	for {
@@ -255,6 +255,27 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		c := n.connectLocked(h, &net.TCPAddr{IP: net.ParseIP(h.ip), Port: int(n.lastPort)}, l)
 		n.mu.Unlock()
 		return c, nil
+	}
+}
+
+// maxInstantDials is how many canceled dials in a row a host can make without a delay.
+const maxInstantDials = 100
+
+// delayRepeatedCanceledDials sleeps if the host dials in a loop with a canceled context, as Raft
+// does while it transfers the leadership. Such a loop would stop the virtual clock. Other canceled
+// dials return at once, because their goroutines must not outlive a test that has just ended.
+func (h *Host) delayRepeatedCanceledDials() {
+	h.n.mu.Lock()
+	if time.Since(h.lastCanceledDial) > h.n.latency {
+		h.canceledDials = 0
+	}
+	h.canceledDials++
+	h.lastCanceledDial = time.Now()
+	isLooping := h.canceledDials > maxInstantDials
+	h.n.mu.Unlock()
+
+	if isLooping {
+		time.Sleep(h.n.latency)
 	}
 }
 

@@ -200,15 +200,24 @@ func TestDelaysReorderOnlyAcrossConnections(t *testing.T) {
 	})
 }
 
-func TestCanceledDialTakesTime(t *testing.T) {
+func TestOnlyRepeatedCanceledDialsTakeTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := NewNetwork(time.Millisecond, 1, nil).NewHost("10.1.0.1")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 
-		begun := time.Now()
-		_, err := host.Dial(ctx, "10.1.0.2:7000")
-		require.ErrorIs(t, err, context.Canceled)
-		require.Equal(t, time.Millisecond, time.Since(begun))
+		measureDials := func(count int) time.Duration {
+			begun := time.Now()
+			for range count {
+				_, err := host.Dial(ctx, "10.1.0.2:7000")
+				require.ErrorIs(t, err, context.Canceled)
+			}
+			return time.Since(begun)
+		}
+		require.Zero(t, measureDials(maxInstantDials))
+		require.Equal(t, 3*time.Millisecond, measureDials(3))
+
+		time.Sleep(time.Second)
+		require.Zero(t, measureDials(1))
 	})
 }
