@@ -124,7 +124,7 @@ func TestBestOfTwoReplicasWinsOnEitherVolume(t *testing.T) {
 		finalized bool
 		length    int
 	}
-	ranked := []replica{{2, false, 10}, {1, true, 30}, {1, true, 20}, {1, false, 50}, {1, false, 40}}
+	ranked := []replica{{2, false, 10}, {1, false, 50}, {1, true, 30}, {1, false, 30}, {1, true, 20}}
 	for i, a := range ranked {
 		for j, b := range ranked {
 			disk := vfs.NewMem()
@@ -141,7 +141,9 @@ func TestBestOfTwoReplicasWinsOnEitherVolume(t *testing.T) {
 				require.NoError(t, errors.Join(err, w.Close(), s.Close()))
 			}
 			got, _ := openTestStore(t, testConfig(disk, "/a", "/b")).findReplica(1)
-			require.EqualValues(t, ranked[min(i, j)].length, got.Block.Length)
+			best := ranked[min(i, j)]
+			require.EqualValues(t, best.length, got.Block.Length)
+			require.Equal(t, best.finalized, got.State == dfs.ReplicaFinalized)
 		}
 	}
 }
