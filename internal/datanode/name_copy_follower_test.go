@@ -593,7 +593,7 @@ func TestClusterMismatchNamesTheCopy(t *testing.T) {
 					if onArray {
 						require.NotContains(c, err.Error(), "--from /")
 					} else {
-						require.ErrorContains(c, err, "namenode recover --from /d1 ")
+						require.ErrorContains(c, err, "--from /d1 needs no running DataNode")
 					}
 				}
 			})
