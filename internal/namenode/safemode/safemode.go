@@ -335,23 +335,23 @@ func (m *Mode) forceExitAdviceLocked() string {
 
 	// A heartbeat says only where a copy ends. Which history is worth more shows in the edit logs,
 	// and "namenode recover --from" reads both.
-	const (
-		ifKept  = "If namenode recover has told you to keep this namespace, " + forceExit + ". Otherwise, "
-		compare = "stop the NameNode, and run namenode recover --from %s with the NameNode's settings, " +
-			"such as --name-dir. It shows what each copy gains and loses before it changes anything."
-	)
+	const compare = "Unless namenode recover has told you to keep this namespace, stop the NameNode, " +
+		"and run namenode recover --from %s with the NameNode's settings, such as --name-dir. " +
+		"It shows what each copy gains and loses before it changes anything. "
 	switch {
 	case len(m.otherCopies) > 0:
 		return "DataNodes have a copy of the namespace that this NameNode does not continue. " +
-			ifKept + fmt.Sprintf(compare, strings.Join(m.otherCopies, ","))
+			fmt.Sprintf(compare, strings.Join(m.otherCopies, ",")) +
+			"If it has told you to keep this namespace, " + forceExit + "."
 	case m.hasSeenCopy:
 		return "The copies of the namespace on the live DataNodes have no further edits. " +
 			"Start every DataNode that is not running, because its copy may have more. " +
 			"If another NameNode or disk has the newer name directory, use that. Otherwise, " + giveUp
 	}
-	return check + ifKept + fmt.Sprintf(compare, "HOST:PORT") + " For HOST:PORT, list the IPC addresses of all " +
-		"DataNodes (rpc= in their logs), separated by commas. Only if none has a copy, " +
-		"and the newer directory is lost, " + giveUp
+	return check + fmt.Sprintf(compare, "HOST:PORT") +
+		"For HOST:PORT, list the IPC addresses of all DataNodes (rpc= in their logs), separated by commas. " +
+		"Only if it has told you to keep this namespace, or if the newer directory is lost and has no copy, " +
+		giveUp
 }
 
 // StatusMessage describes why safe mode is on and what will end it.
