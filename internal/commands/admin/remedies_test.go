@@ -240,7 +240,7 @@ var blockRemedies = []remedyCase{
 			o.DataNodeHandle(0).Kill()
 			o.runCommand("fs debug recoverLease -path /f")
 		},
-		follow: startFirstDataNode("Start the DataNodes"),
+		follow: startFirstDataNode("Start every DataNode that is not running"),
 	},
 	{
 		code: health.BlocksUnproven, slow: true, cluster: remedyCluster{stale: time.Second},
@@ -686,7 +686,7 @@ func mountNewerNameDir(o *operator) {
 }
 
 func giveUpNewerChanges(o *operator) {
-	o.told("Only if the newer directory is lost").files = map[string][]byte{}
+	o.told("the newer directory is lost and has no copy").files = map[string][]byte{}
 	o.DataNodeHandle(0).Pause()
 	o.run("fs dfsadmin -safemode forceExit")
 	forced := o.NameNode().LastTxID()
