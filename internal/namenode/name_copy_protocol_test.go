@@ -101,7 +101,7 @@ func TestOlderNameNodeKeepsAndNamesNewerCopy(t *testing.T) {
 		require.Regexp(t, `have no further edits.*forceExit`, tc.SafeModeText())
 
 		require.Equal(t, protocol.NameCopyKeep, witness.reportCopy(newer))
-		require.Regexp(t, `does not continue\..*forceExit.*run namenode recover --from 10\.0\.0\.1:9867 `,
+		require.Regexp(t, `does not continue\..*run namenode recover --from 10\.0\.0\.1:9867 .*forceExit`,
 			tc.SafeModeText())
 		require.NotContains(t, tc.SafeModeText(), "newer", "a heartbeat does not show which history has more")
 	}, withCopies(3))
