@@ -89,7 +89,7 @@ func (n *NameNode) addNewerVersionAdvice(list health.Problems, stats *blockmanag
 		if slices.Contains(unreadable, list[i].Code) {
 			list[i].Remedy = "DataNodes may have only a newer version of a block than the NameNode knows. " +
 				"If fs fsck / names such files, save them with fs -get -ignoreCrc, " +
-				"and put them back with fs -put -f. For any other file: " + list[i].Remedy
+				"and put them back with fs -put -f once safe mode is off. For any other file: " + list[i].Remedy
 		}
 	}
 }
@@ -338,7 +338,7 @@ func addDataNodeProblems(list *health.Problems, stats *blockmanager.Stats, nodes
 
 	if stats.Nodes.Live == 0 {
 		list.Add(health.DataNodeNone, health.Critical, "no DataNode is live, so no data can be read or written",
-			"Start the DataNodes. If they are running, their logs say why they cannot register.")
+			"Start the DataNodes. If they exit or cannot register, their logs say why.")
 	}
 
 	names := ": " + joinFirstNames(dead)

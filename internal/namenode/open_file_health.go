@@ -99,8 +99,8 @@ func (n *NameNode) addOpenFileProblems(list *health.Problems) {
 		"Start every DataNode that is not running, and check that all their disks are mounted. "+
 			"To list the files, run fs fsck /. If those DataNodes or disks are lost, run fs debug forceRecoverLease.")
 	list.AddCount(health.BlocksAtRisk, health.Critical, counts.unavailable,
-		"open file can't be read, because its last block needs DataNodes or disks that are down",
-		"open files can't be read, because their last blocks need DataNodes or disks that are down",
+		"open file can't be read, because no DataNode in service can serve its last block",
+		"open files can't be read, because no DataNode in service can serve their last blocks",
 		"Start or reconnect those DataNodes, with all their disks mounted. To list the files, run fs fsck /.")
 	n.addUnprovenLengthProblem(list)
 	list.AddCount(health.BlocksOpenLowRedundancy, health.Warning, counts.underReplicated,
