@@ -506,7 +506,7 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 		ref:      blockRefWithToken(located),
 	}
 	w.latestBlock = block
-	if w.imitates == datatransfer.ImitateNative || w.imitates == datatransfer.ImitateColinmarc {
+	if w.imitates.AppendsWithOldPipeline() {
 		return w.reopenWithSameGenStamp(block)
 	}
 

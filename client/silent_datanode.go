@@ -55,6 +55,8 @@ func (b *blockWriter) canBypassMember(ctx context.Context, suspected suspicion) 
 	responsive := countResponsive(suspected.states)
 	isEmpty := b.stage == datatransfer.StageSetupCreate && !suspected.hasProgressed
 	switch {
+	case b.stage == datatransfer.StageSetupAppend && b.settings.imitates.AppendsWithOldPipeline():
+		return false // such a client has no substitute, so it waits
 	case responsive == 0 && !isEmpty:
 		return false // a spare would have nobody to get the data from
 	case responsive >= 2 && !b.requiresMoreNodesThan(responsive):

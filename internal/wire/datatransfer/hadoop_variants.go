@@ -17,6 +17,10 @@ const (
 // RecoversLikeHadoop reports whether the client recovers its pipelines as Hadoop's does.
 func (i Imitation) RecoversLikeHadoop() bool { return i == ImitateHadoop || i == ImitateNative }
 
+// AppendsWithOldPipeline reports whether the client appends without a new generation stamp or
+// pipeline.
+func (i Imitation) AppendsWithOldPipeline() bool { return i == ImitateNative || i == ImitateColinmarc }
+
 type imitationKey struct{}
 
 // ImitationOf returns the client that the writers imitate under ctx.
