@@ -238,7 +238,7 @@ func (r *opRun) writeAndFinish(ctx context.Context, wr *writer, data []byte, act
 // writeAfterError writes the rest of the data after a write has failed with err, and returns the
 // last error, or nil if a write succeeds.
 //
-// It gives up when a write takes no bytes. colinmarc/hdfs has then forgotten its block, and could
+// It stops when a write accepts no bytes. colinmarc/hdfs has then discarded its block, and could
 // be given the same one again. If a power failure had destroyed the replicas, later bytes would
 // take the place of those that the program knows to have failed.
 func writeAfterError(wr *writer, rest []byte, err error) error {
