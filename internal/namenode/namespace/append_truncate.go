@@ -88,15 +88,25 @@ func (s *State) checkAppend(edit *op.Append) (uint32, error) {
 }
 
 // SnapshotRequiresAppendToNewBlock reports whether an append must leave a file's partial last block
-// alone, because a snapshot of the file has more blocks after it, or because of an upgrade.
+// alone: because a snapshot of the file has more blocks after it, because a snapshot of another
+// file has the block, or because of an upgrade.
 func (s *State) SnapshotRequiresAppendToNewBlock(file dfs.InodeID) bool {
 	i := s.tree.LookupLiveInode(file)
 	return i != 0 && s.history.snap.snapshots.Len() > 0 &&
-		(s.snapshotExtendsPastLastBlock(i) || s.endsInBlockFromBeforeUpgrade(i))
+		(s.snapshotExtendsPastLastBlock(i) || s.endsInSharedBlock(i) || s.endsInBlockFromBeforeUpgrade(i))
+}
+
+// endsInSharedBlock reports whether a snapshot of another file needs the file's last block, as
+// after a concat. Such a block must stay complete, because it passes to that file if this one is
+// deleted, and no writer would complete it there.
+func (s *State) endsInSharedBlock(slot uint32) bool {
+	last := s.tree.LastBlockRef(slot)
+	return last != 0 && s.history.findFileSharingBlock(s.tree.InodeAt(slot).ID(), s.tree.BlockAt(last).ID()) != 0
 }
 
 // restorePointRequiresNewBlock repeats the check of SnapshotRequiresAppendToNewBlock when the
-// append is applied.
+// append is applied. It omits endsInSharedBlock, so that edits keep the effect that they had in
+// release 0.8.0.
 func (s *State) restorePointRequiresNewBlock(slot uint32) bool {
 	return s.history.snap.window.pointCount > 0 &&
 		(s.snapshotExtendsPastLastBlock(slot) || s.endsInBlockFromBeforeUpgrade(slot))

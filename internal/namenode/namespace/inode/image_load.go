@@ -634,11 +634,14 @@ func (tr *Tree) ComputeSubtreeCounts() error {
 }
 
 // checkBlockStates rejects a striped file with a non-striped block, and vice versa. It also rejects
-// incomplete blocks, except for the last two of an open file.
+// uncommitted blocks, except for the last two of an open file.
+//
+// A committed block may be anywhere. If an append has reopened a block that a concat had taken from
+// a file in a restore point, the block returns to that file as the writer has left it.
 func (tr *Tree) checkBlockStates(slot uint32, in *Inode) (err error) {
-	mayBeIncomplete := uint32(0)
+	mayBeUncommitted := uint32(0)
 	if in.HasFlag(FlagOpen) {
-		mayBeIncomplete = 2
+		mayBeUncommitted = 2
 	}
 
 	visited := uint32(0)
@@ -649,8 +652,8 @@ func (tr *Tree) checkBlockStates(slot uint32, in *Inode) (err error) {
 		}
 
 		visited++
-		mustBeComplete := visited+mayBeIncomplete <= in.BlockOrChildCount()
-		if mustBeComplete && block.State() != protocol.BlockCompleted {
+		mustBeCommitted := visited+mayBeUncommitted <= in.BlockOrChildCount()
+		if mustBeCommitted && block.State() < protocol.BlockCommitted {
 			err = CorruptImageError("block %d of inode %d is %s", block.ID(), in.id, block.State())
 		}
 		return err == nil
