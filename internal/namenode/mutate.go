@@ -60,6 +60,13 @@ func (n *NameNode) mutateNamespace(
 			return r.cachedResult, n.ConfirmTerm(ctx, term)
 		}
 
+		// The caller has closed its connection, and may have repeated the call on another. The
+		// retry cache has no refusals, so this attempt could succeed after the caller was told
+		// otherwise.
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+
 		result, err := n.Propose(ctx, edit)
 		if !dfs.Is(err, dfs.Conflict) {
 			return result, err

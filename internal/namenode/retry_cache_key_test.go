@@ -1,6 +1,7 @@
 package namenode
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
@@ -129,4 +130,20 @@ func TestDelayedAttemptDoesNotUndoLaterAttributeChange(t *testing.T) {
 		require.NoError(t, change(delayed, 2))
 		require.Equal(t, before, r.LastTxID(), name)
 	}
+}
+
+// The first attempt of a delete is held up in the NameNode, and its client closes the connection.
+// The retry finds no file. The first attempt must not delete one that is created afterward.
+func TestAbandonedAttemptHasNoEffectAfterItsRetryWasRefused(t *testing.T) {
+	r := newTestCluster(t, 1)
+	abandoned, closeConnection := context.WithCancel(ctx)
+	closeConnection()
+
+	r.writeFile("/f", 10)
+	_, err := r.Delete(abandoned, asUserWithCallID("root", 1), "/f", false)
+
+	require.ErrorIs(t, err, context.Canceled)
+	status, err := r.FileInfo(asUser("root"), "/f", true)
+	require.NoError(t, err)
+	require.NotNil(t, status)
 }
