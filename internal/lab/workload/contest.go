@@ -99,6 +99,25 @@ func (co *contest) markLeasesRevocable() {
 	co.recovered = true
 }
 
+// WaiveContestSyncs allows a file on which clients have raced to lack its synced bytes. Call it if
+// fsck shows the file's length as unproven. It does nothing for any other path.
+func (w *Workload) WaiveContestSyncs(file string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	for _, race := range w.contests {
+		if file != race.path(0) && file != race.path(1) {
+			continue
+		}
+
+		race.mu.Lock()
+		for i := range race.calls { // the file may have had either name
+			race.calls[i].isWaived = true
+		}
+		race.mu.Unlock()
+	}
+}
+
 // check returns a violation unless the client calls recorded so far are linearizable.
 func (co *contest) check() *Violation {
 	co.mu.Lock()

@@ -55,6 +55,8 @@ type call struct {
 	answer answer
 	// revocable says that a lease may have been revoked or expired by the time the call returned.
 	revocable bool
+	// isWaived says that lease recovery may have left out the bytes of this sync.
+	isWaived bool
 	// begin and end are logical times. The checker ignores end if the call's outcome is unknown.
 	begin, end int64
 }
@@ -191,7 +193,9 @@ func (m *sequentialModel) applyWrite(c *call) bool {
 		case verbAbandon:
 			f.lease = 0 // as after a lease recovery, the next call that sees the length fixes it
 		default:
-			f.minLength = c.length
+			if !c.isWaived {
+				f.minLength = c.length
+			}
 		}
 		return true
 	}

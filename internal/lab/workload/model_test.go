@@ -26,6 +26,7 @@ func TestCheckHistory(t *testing.T) {
 	}
 	unknownRemove := answered(remove, answerUnknown)
 	failedClose := answered(finish, answerUnknown)
+	waivedSync := call{verb: verbSync, lease: 1, length: 2, isWaived: true}
 	abandon := call{verb: verbAbandon, lease: 1, answer: answerUnknown}
 
 	for _, test := range []struct {
@@ -41,6 +42,7 @@ func TestCheckHistory(t *testing.T) {
 		{"open after close", []call{create, finish, answered(steal, answerOpen)}, false},
 		{"recovery keeps synced bytes", []call{create, sync, read("abc")}, true},
 		{"recovery loses synced bytes", []call{create, sync, read("a")}, false},
+		{"unproven recovery loses synced bytes", []call{create, waivedSync, read("a")}, true},
 		{"length changes after recovery", []call{create, read("abc"), stat(2)}, false},
 		{"takeover", []call{create, takeOver, {verb: verbClose, lease: 2}, read("abx")}, true},
 		{"two lease holders", []call{create, steal}, false},

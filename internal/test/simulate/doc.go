@@ -41,6 +41,8 @@
 //     as unproven, and any longer replica that still exists. A block may stay under construction if
 //     no running DataNode has its recorded length. The operator forces a recovery that waits only
 //     for DataNodes that have lost disks.
+//   - If fsck shows an unproven length for a file on which clients have raced, the syncs of that race
+//     are not checked, nor are the longer replicas.
 //   - With colinmarc-calls, a required create may fail if a DataNode is down while it runs, unless
 //     the file is erasure-coded. That library recovers no pipeline, and writes no such files.
 //   - The redundancy of an open block is checked while it is written only beside a lasting fault,

@@ -579,6 +579,9 @@ func (r *runner) settleLeaseRecoveries(ctx context.Context, mayGiveUp bool) (pen
 		if mayGiveUp && r.inspector.haveAllLostDisks(f.LastBlock.Awaited) {
 			_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)
 		}
+		if len(f.Unproven) > 0 { // the inspector does not follow the syncs of racing clients
+			r.workload.WaiveContestSyncs(f.Path)
+		}
 		for _, id := range r.inspector.checkUnprovenBlocks(f) {
 			_, _ = nn.AcceptBlockLength(ctx, fsckCaller, &control.AcceptBlockLengthRequest{Block: id, Discard: true}) // after an error, it stays pending
 		}
