@@ -566,7 +566,7 @@ func (r *runner) waitForRepairs(ctx context.Context) error {
 
 // settleLeaseRecoveries makes the decisions that lease recovery leaves to an operator. It gives up
 // the members of a pipeline that faults have destroyed, and accepts an unproven length once fsck
-// shows the missing bytes. It returns a message for each unproven block that remains.
+// shows the missing bytes. It returns a message for each such file or block that remains.
 func (r *runner) settleLeaseRecoveries(ctx context.Context, mayGiveUp bool) (pending []string) {
 	nn := r.cluster.NameNode()
 	if nn == nil {
@@ -576,8 +576,11 @@ func (r *runner) settleLeaseRecoveries(ctx context.Context, mayGiveUp bool) (pen
 	// After any error, DescribePendingRepairs reports what is left, and the next call retries.
 	_ = walkFiles(ctx, nn, func(f *protocol.FileHealth) { files = append(files, f) })
 	for _, f := range files {
-		if mayGiveUp && r.inspector.haveAllLostDisks(f.LastBlock.Awaited) {
-			_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)
+		if r.inspector.haveAllLostDisks(f.LastBlock.Awaited) {
+			pending = append(pending, fmt.Sprintf("the recovery of %s waits for lost disks", f.Path))
+			if mayGiveUp {
+				_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)
+			}
 		}
 		if len(f.Unproven) > 0 { // the inspector does not follow the syncs of racing clients
 			r.workload.WaiveContestSyncs(f.Path)
