@@ -155,6 +155,7 @@ func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 		}
 		outcome := (*rule)(d, op)
 		if outcome.delay > 0 {
+			d.lastDelay.Store(time.Now().UnixNano())
 			_ = backoff.Sleep(ctx, outcome.delay) // the caller notices if the process has died
 		}
 		if outcome.stall != nil {
@@ -175,10 +176,16 @@ func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 // chooseStallTimeout returns how long d must stall before its server may give up on it. Only a
 // disk that has a substitute may be given up during a brief delay.
 func (c *Cluster) chooseStallTimeout(d *Disk) time.Duration {
-	if c.isRedundantDisk(d) {
-		return vfs.DefaultStallTimeout
+	if !c.isRedundantDisk(d) {
+		return maxBriefDelay + time.Second
 	}
-	return maxBriefDelay + time.Second
+
+	// A server times a write together with its sync, so a slow operation just before the stall
+	// counts.
+	if slowFor := time.Since(time.Unix(0, d.lastDelay.Load())); slowFor <= maxDiskDelay {
+		return vfs.DefaultStallTimeout - slowFor
+	}
+	return vfs.DefaultStallTimeout
 }
 
 func (c *Cluster) reportStallTimeout(d *Disk) {
