@@ -33,6 +33,7 @@ type Shape struct {
 	ArrayDisks       int
 	BlockTokens      bool
 	DefaultTimers    bool // also applies to the clients and the leases, and turns scrubbing off
+	DefaultUpkeep    bool // whether parity groups, the slow sweep and retention have their defaults too
 	SlowScrub        bool // whether scrubs are rare, so that they hide fewer mistakes
 	NoScrub          bool // whether scrubbing is off, and with it the silent corruption of replicas
 	BatchSize        int  // limit on the servers' pages and batches; 0 means their normal sizes
@@ -168,6 +169,9 @@ func (s Shape) validate() error {
 	}
 	if s.LoseNameDirs && (s.NameCopies == 0 || s.hasOtherEnding()) {
 		return errors.New("lose-name-dirs needs copies, and excludes other losses at the end")
+	}
+	if s.DefaultUpkeep && !s.DefaultTimers {
+		return errors.New("default-upkeep needs default-timers")
 	}
 	if s.ColinmarcCalls && (s.SmallBlocks || s.NativeCalls) {
 		return errors.New("colinmarc-calls excludes small-blocks and native-calls")

@@ -27,6 +27,7 @@ func GeneratePlan(seed uint64) *Plan {
 	if rng.IntN(8) == 0 {
 		plan.Shape.CheckpointTxns = defaultCheckpointTxns
 	}
+	plan.Shape.DefaultUpkeep = plan.Shape.DefaultTimers && rng.IntN(2) == 0
 	return plan
 }
 

@@ -129,6 +129,7 @@ func (s *Shape) textFields() []textField {
 		{"array-disks", &s.ArrayDisks},
 		{"block-tokens", &s.BlockTokens},
 		{"default-timers", &s.DefaultTimers},
+		{"default-upkeep", &s.DefaultUpkeep},
 		{"slow-scrub", &s.SlowScrub},
 		{"no-scrub", &s.NoScrub},
 		{"batch-size", &s.BatchSize},

@@ -256,7 +256,11 @@ func (r *runner) clusterConfig() Config {
 	cfg.Seed = r.plan.Seed
 	cfg.Log = r.log
 	cfg.NameNode = func(nn *namenode.Config) {
-		shortenParityTimers(nn)
+		if r.plan.Shape.DefaultUpkeep {
+			r.restoreDefaultUpkeep(nn)
+		} else {
+			shortenParityTimers(nn)
+		}
 		if r.plan.Shape.isUndersized() {
 			nn.Files.Defaults.Replication = 3
 		}
@@ -284,6 +288,18 @@ func (r *runner) clusterConfig() Config {
 		}
 	}
 	return cfg
+}
+
+// restoreDefaultUpkeep gives a NameNode the default timers of its background work, which
+// Cluster.nameNodeConfig has replaced.
+func (r *runner) restoreDefaultUpkeep(nn *namenode.Config) {
+	nn.Blocks.Repair.SweepInterval = 0
+
+	// After a crash, the uncommitted blocks of small files would stay for a day, and count as
+	// orphans.
+	if !r.plan.Shape.SmallBlocks {
+		nn.Files.UncommittedRetention = 0
+	}
 }
 
 // shortenParityTimers makes a NameNode form parity groups within seconds, and scrub them often.
