@@ -50,6 +50,27 @@ func TestBrokenDataNodeIsOfferedOnlyTwice(t *testing.T) {
 	})
 }
 
+// A DataNode that cannot store the NameNode's epoch, as on a full disk, registers again and again.
+func TestDataNodeIsOfferedAgainOnlyAfterRestart(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.createFile("root", "/f", "w")
+		lb := r.addBlock("/f", "w", nil)
+		failed := r.dataNode(lb.Locs[2].Node.UUID)
+		register := func() {
+			r.advanceTime(time.Second)
+			failed.register()
+			failed.sendBlockReport()
+		}
+
+		for range 2 {
+			failed.incarnation++
+			for _, want := range []int{3, 3, 2} {
+				require.Len(t, r.replaceLastNode(lb, register).Locs, want)
+			}
+		}
+	})
+}
+
 func TestWriterWithoutReplacementGetsAdviceAndCanGoOn(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		r.createFile("root", "/f", "w")

@@ -51,6 +51,8 @@ type testCluster struct {
 
 // fakeDataNode simulates the NameNode-facing side of a DataNode.
 type fakeDataNode struct {
+	incarnation uint64 // 0 makes each registration count as a restart
+
 	cluster *testCluster
 	id      dfs.DataNodeID
 	disk    dfs.StorageReport
@@ -160,7 +162,8 @@ func (d *fakeDataNode) register() {
 	d.callEachNameNode(func(n *NameNode) error {
 		_, err := n.Register(ctx, &control.RegisterRequest{
 			MaxLevel: feature.Latest, Data: control.DataSecurity{BlockTokens: n.cfg.Attrs.BlockTokens.Enable},
-			Node: d.id, Cluster: n.ClusterInfo(), Storages: []dfs.StorageReport{d.disk}})
+			Node: d.id, Cluster: n.ClusterInfo(), Storages: []dfs.StorageReport{d.disk},
+			Incarnation: d.incarnation})
 		return err
 	})
 	d.sendHeartbeat()

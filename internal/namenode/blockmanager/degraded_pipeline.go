@@ -195,17 +195,17 @@ const maxSecondChances = 2
 
 // secondChances counts the offers of an excluded DataNode.
 type secondChances struct {
-	registeredAt time.Time
-	length       int64 // of the block
-	count        int
+	incarnation uint64 // of the DataNode, which may register again without having restarted
+	length      int64  // of the block
+	count       int
 }
 
 // lookupSecondChances returns the offers of n that count against it.
-func (b *openBlock) lookupSecondChances(n *planner.Node, length int64) secondChances {
-	if c := b.secondChances[n.ID.UUID]; c.registeredAt.Equal(n.RegisteredAt) && c.length == length {
+func (b *openBlock) lookupSecondChances(n *node, length int64) secondChances {
+	if c := b.secondChances[n.ID.UUID]; c.incarnation == n.incarnation && c.length == length {
 		return c
 	}
-	return secondChances{registeredAt: n.RegisteredAt, length: length}
+	return secondChances{incarnation: n.incarnation, length: length}
 }
 
 // ChooseReplacements chooses DataNodes to add to the pipeline of an open block. In order of
@@ -276,12 +276,12 @@ func (m *Manager) chooseReturnedNodes(req *ReplacementRequest) []protocol.Target
 	place.Exclude = nil
 	place.eligible = func(n *planner.Node) bool {
 		return !m.isMissing(n) && n.LastHeartbeat.After(req.FailedAt) &&
-			open.lookupSecondChances(n, req.Block.Length).count < maxSecondChances
+			open.lookupSecondChances(m.registry.nodes[n.ID.UUID], req.Block.Length).count < maxSecondChances
 	}
 
 	targets := m.chooseTargetsForRequest(&place, false)
 	for _, target := range targets {
-		chances := open.lookupSecondChances(&m.registry.nodes[target.Node.UUID].Node, req.Block.Length)
+		chances := open.lookupSecondChances(m.registry.nodes[target.Node.UUID], req.Block.Length)
 		chances.count++
 		if open.secondChances == nil {
 			open.secondChances = map[string]secondChances{}
