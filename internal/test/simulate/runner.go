@@ -592,12 +592,15 @@ func (r *runner) settleLeaseRecoveries(ctx context.Context, mayGiveUp bool) (pen
 	// After any error, DescribePendingRepairs reports what is left, and the next call retries.
 	_ = walkFiles(ctx, nn, func(f *protocol.FileHealth) { files = append(files, f) })
 	for _, f := range files {
-		if r.inspector.haveAllLostDisks(f.LastBlock.Awaited) {
-			pending = append(pending, fmt.Sprintf("the recovery of %s waits for lost disks", f.Path))
-			if mayGiveUp {
-				_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)
-			}
+		awaitsLostDisks := r.inspector.haveAllLostDisks(f.LastBlock.Awaited)
+		if awaitsLostDisks && mayGiveUp {
+			_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)
 		}
+		// Until the lease expires, fsck does not say for which DataNodes a recovery would wait.
+		if awaitsLostDisks || f.LastBlock.IsUnavailable && !mayGiveUp {
+			pending = append(pending, fmt.Sprintf("the last block of %s is unavailable", f.Path))
+		}
+
 		if len(f.Unproven) > 0 { // the inspector does not follow the syncs of racing clients
 			r.workload.WaiveContestSyncs(f.Path)
 		}
