@@ -585,9 +585,11 @@ func (r *runner) waitForRepairs(ctx context.Context) error {
 // shows the missing bytes. It returns a message for each such file or block that remains.
 func (r *runner) settleLeaseRecoveries(ctx context.Context, mayGiveUp bool) (pending []string) {
 	nn := r.cluster.NameNode()
-	if nn == nil {
+	// A NameNode learns of longer replicas from the block reports for which safe mode waits.
+	if nn == nil || nn.SafeModeText() != "" {
 		return nil
 	}
+
 	var files []*protocol.FileHealth
 	// After any error, DescribePendingRepairs reports what is left, and the next call retries.
 	_ = walkFiles(ctx, nn, func(f *protocol.FileHealth) { files = append(files, f) })
