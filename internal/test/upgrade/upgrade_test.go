@@ -312,20 +312,44 @@ func TestUpgradeDowngradeAndRollback(t *testing.T) {
 		testUpgrade(t, c)
 		testLateDowngrade(t, c, old)
 	})
-	t.Run("three machines of 0.7.0", func(t *testing.T) {
-		skipUnlessAll(t)
-		testUpgrade(t, startThreeMachines(t, buildRevision(t, lastReleaseWithoutCopies), 3))
-	})
-	t.Run("three machines of 0.7.0 with one NameNode", func(t *testing.T) {
-		skipUnlessAll(t)
-		c := startThreeMachines(t, buildRevision(t, lastReleaseWithoutCopies), 1)
-		testUpgrade(t, c)
-		testLostNameDir(t, c)
-	})
+	for _, release := range []struct{ name, revision string }{
+		{"0.7.0", lastReleaseWithoutCopies},
+		{"0.8.0", firstReleaseWithCopies},
+	} {
+		t.Run("three machines of "+release.name, func(t *testing.T) {
+			skipUnlessAll(t)
+			testUpgrade(t, startThreeMachines(t, buildRevision(t, release.revision), 3))
+		})
+		t.Run("three machines of "+release.name+" with one NameNode", func(t *testing.T) {
+			skipUnlessAll(t)
+			c := startThreeMachines(t, buildRevision(t, release.revision), 1)
+			testUpgrade(t, c)
+			testLostNameDir(t, c, c.NameNodes[0].Programs, "/old", "/c")
+		})
+	}
 }
 
-// lastReleaseWithoutCopies is release 0.7.0, whose DataNodes keep no copy of the namespace.
-const lastReleaseWithoutCopies = "eea1ec508ea79a078494ce91ecc46e7248b13ca6"
+const (
+	// lastReleaseWithoutCopies is release 0.7.0, whose DataNodes keep no copy of the namespace.
+	lastReleaseWithoutCopies = "eea1ec508ea79a078494ce91ecc46e7248b13ca6"
+	// firstReleaseWithCopies is release 0.8.0.
+	firstReleaseWithCopies = "2351113576383db539b04875b26210fae181c643"
+)
+
+// Release 0.8.0 can restore a newer release's copy only while both have the same feature level.
+func TestReleasesRestoreEachOthersCopies(t *testing.T) {
+	skipUnlessLong(t)
+	skipUnlessAll(t)
+	old, current := buildRevision(t, firstReleaseWithCopies), t.TempDir()
+	testbin.InstallBinaries(t, current, "namenode", "datanode")
+
+	t.Run("copy of 0.8.0", func(t *testing.T) {
+		testLostNameDir(t, startThreeMachines(t, old, 1), current, "/old")
+	})
+	t.Run("copy of this release", func(t *testing.T) {
+		testLostNameDir(t, startThreeMachines(t, current, 1), old, "/old")
+	})
+}
 
 // waitForCopies waits until every DataNode has a copy of the namespace with all edits so far. The
 // load must be running. It does nothing with high availability, which needs no copies.
@@ -347,24 +371,34 @@ func (c *cluster) waitForCopies() {
 }
 
 // testLostNameDir deletes the name directory of a cluster of startThreeMachines, and restores it
-// from the array. The offer must not prefer the copy that the rollback has left behind.
-func testLostNameDir(t *testing.T, c *cluster) {
+// from the array with the programs in bin. The directories in kept must not change. The offer must
+// not prefer a copy that a rollback has left behind.
+func testLostNameDir(t *testing.T, c *cluster, bin string, kept ...string) {
 	nn, arrayNode := c.NameNodes[0], c.DataNodes[2]
-	c.runUnderLoad([]*workload.Workload{c.newLoad("/d")}, c.waitForCopies)
-	before := slices.Concat(c.describeTree("/old"), c.describeTree("/c"))
+	describeKept := func() (lines []string) {
+		for _, dir := range kept {
+			lines = append(lines, c.describeTree(dir)...)
+		}
+		return lines
+	}
+
+	load := c.newLoad(fmt.Sprint("/load-", rand.Uint64()))
+	c.runUnderLoad([]*workload.Workload{load}, c.waitForCopies)
+	before := describeKept()
 	nn.Kill()
 	require.NoError(t, os.RemoveAll(nn.Dir))
 
+	nn.Programs = bin
 	offer := fmt.Sprint(nn.Run(t.Context(), "recover", "--from", arrayNode.RPCAddr))
 	firstChoice := regexp.MustCompile(`--choice (\S+)`).FindStringSubmatch(offer)
 	require.NotNil(t, firstChoice, offer)
 	require.NoError(t, nn.Run(t.Context(), "recover", "--from", arrayNode.RPCAddr, "--choice", firstChoice[1]))
 
-	c.start(nn, nn.Programs, "run")
+	c.start(nn, bin, "run")
 	c.waitUntil("the DataNodes have reported", func() bool {
 		return process.CheckBlockReports(t.Context(), c.admin, c.DataNodes...) == nil
 	})
-	require.Equal(t, before, slices.Concat(c.describeTree("/old"), c.describeTree("/c")))
+	require.Equal(t, before, describeKept())
 }
 
 // testLateDowngrade starts the programs in old on a cluster of startThreeMachines that has been
