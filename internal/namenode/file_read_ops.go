@@ -441,7 +441,7 @@ func (r *request) locateBlockLocked(arena *locationArena, b op.BlockInfo) dfs.Lo
 
 	if b.State == protocol.BlockUnderRecovery {
 		// During a copy-on-truncate, readers use the source block.
-		if source, ok := r.n.ns.TruncateSourceBlock(b.File); ok && source.State == protocol.BlockCompleted {
+		if source, ok := r.n.ns.TruncateSourceBlock(b.File); ok && r.n.ns.IsBlockFinal(source) {
 			b.ID = source.ID
 			b.GenStamp = source.GenStamp
 			b.State = source.State

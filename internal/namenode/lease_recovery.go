@@ -342,7 +342,7 @@ type recoveryStep struct {
 func (m *leaseManager) chooseRecoveryStepLocked(open *namespace.OpenFile, last op.BlockInfo) recoveryStep {
 	if source, copied := m.ns.TruncateSourceBlock(open.ID); copied {
 		// Wait until the block that the truncate copies from is recovered.
-		return recoveryStep{wait: source.State != protocol.BlockCompleted}
+		return recoveryStep{wait: !m.ns.IsBlockFinal(source)}
 	}
 	if last.State == protocol.BlockUnderRecovery && last.Length == 0 {
 		return recoveryStep{abandon: true} // that recovery has left nothing to copy

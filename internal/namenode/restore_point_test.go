@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/powercut"
 	"redoubt/internal/wire/control"
@@ -354,5 +355,32 @@ func TestRollbackHandsCommittedBlockToBlockManager(t *testing.T) {
 		r.addBlock("/f", "w", &lb.Block)
 		r.mustRollback(control.RollbackRequest{Name: "p"})
 		require.EqualValues(t, 1, r.BlockStats().Blocks.Safe)
+	})
+}
+
+// Release 0.8.0 reopened a block that a concat had taken from a file in a restore point, and so does
+// an append that races with the concat. If the target is deleted, nothing completes that block.
+func TestRollbackCopiesFromBlockThatStaysCommitted(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		shared := r.writeFile("/source", 10)[0]
+		require.NoError(t, r.CreateRestorePoint(ctx, asUser("root"), "p"))
+		r.writeFile("/target", 1<<20)
+		require.NoError(t, r.Concat(ctx, asUser("root"), "/target", []string{"/source"}))
+
+		_, err := r.Propose(ctx, &op.Append{File: r.stat("/target").ID, Holder: "w"})
+		require.NoError(t, err)
+		shared.Length = 1 << 20
+		for _, d := range r.nodes {
+			d.sendIncrementalReport(protocol.EventReceived, shared)
+		}
+		r.addBlock("/target", "w", &shared)
+		_, err = r.Delete(ctx, asUser("root"), "/target", false)
+		require.NoError(t, err)
+
+		r.mustRollback(control.RollbackRequest{Name: "p"})
+		require.Equal(t, []int{3}, r.replicaCounts("/source"), "readers use the source of the copy")
+
+		r.advanceTime(10 * time.Second)
+		require.Positive(t, r.countCommands(protocol.CmdRecover))
 	})
 }

@@ -217,7 +217,11 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		isOwn := func(member recoveryMember) bool { return !member.storage.node.IsHadoop }
 		candidates = preferMembers(candidates, isOwn)
 	case rec.Source.ID != 0:
-		candidates = setRecoveryTargets(&cmd, storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
+		holders := storagesWithHealthyReplica(&m.replicas, rec.Source.ID)
+		if source := m.open[rec.Source.ID]; source != nil && !source.complete { // it stays committed
+			holders = m.upToDateReplicaStorages(source)
+		}
+		candidates = setRecoveryTargets(&cmd, holders)
 		cmd.Sources = []protocol.BlockSource{{Block: rec.Source, Targets: cmd.Targets}}
 		_, cmd.Sum, _ = m.groups.ReconstructionSources(rec.Source.ID)
 		reconstructor = m.chooseReconstructor(block, rec.Source.ID, candidates)

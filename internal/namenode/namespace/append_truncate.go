@@ -421,6 +421,14 @@ func (s *State) TruncateSourceBlock(file dfs.InodeID) (b op.BlockInfo, ok bool) 
 	return s.Block(dfs.BlockID(source))
 }
 
+// IsBlockFinal reports whether neither a writer nor a recovery will change b. That includes a
+// committed block of a closed file, which is left if a shared block was reopened; see
+// endsInSharedBlock.
+func (s *State) IsBlockFinal(b op.BlockInfo) bool {
+	_, isOpen := s.LookupOpenFile(b.File)
+	return b.State == protocol.BlockCompleted || b.State == protocol.BlockCommitted && !isOpen
+}
+
 // FileTruncatedFrom returns the file whose pending truncate copies from block b.
 func (s *State) FileTruncatedFrom(b op.BlockInfo) (file dfs.InodeID, ok bool) {
 	owner := s.history.snap.shadowOwner[uint64(b.File)]
