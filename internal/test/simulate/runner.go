@@ -326,6 +326,7 @@ func (r *runner) clientConfig(clientIndex int) client.Config {
 	if r.plan.Shape.DefaultTimers {
 		cfg = client.Config{NameNodes: cfg.NameNodes, User: User, Dial: cfg.Dial, StripeBufferSize: CellSize}
 	}
+	cfg.HolderPrefix = r.cluster.holderPrefix
 	cfg.Write.BestEffort = r.plan.Shape.BestEffort
 	if !r.plan.Shape.SmallBlocks {
 		cfg.Write.SmallBlockSize = -1
