@@ -80,6 +80,8 @@ func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 		}
 		if earlier := in.open.acked[b.ID]; earlier != nil {
 			b.waivers = append(earlier.waivers, ack.Waiver)
+			// The NameNode may have accepted the length while the longer replica's volume was away.
+			b.extendsUnproven = b.extendsUnproven || earlier.extendsUnproven || earlier.unprovenBy != 0
 		}
 		in.open.acked[b.ID] = b
 		copies := countFunc(in.c.DataNodes, func(n *Node) bool {
