@@ -172,7 +172,11 @@ func (k *rollbackImageKeeper) sync() error {
 	onDisk := k.images.Inspect()
 	hasImage := onDisk.Upgrade == status.current && onDisk.HasImage
 	switch {
-	case status.current == 0 || hasImage:
+	case status.current == 0:
+	case hasImage:
+		if err := k.images.Sync(status.current); err != nil {
+			return err
+		}
 	case status.current <= onDisk.Ended: // finalize was interrupted
 		k.lacking.Store(uint64(status.current))
 	case pending != nil && pending.view.TxID() == status.current:

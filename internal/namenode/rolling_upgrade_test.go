@@ -200,6 +200,33 @@ func TestCorruptRollbackImageAdvisesAStartWithoutTheOption(t *testing.T) {
 	})
 }
 
+// The process dies at each step of prepare in turn, which leaves its last writes unsynced. Once the
+// command has been repeated, the rollback image must survive a power failure.
+func TestRepeatedPrepareMakesRollbackImageDurable(t *testing.T) {
+	for step, isInterrupted := 0, true; isInterrupted; step++ {
+		synctest.Test(t, func(t *testing.T) {
+			var faults *faultfs.FS
+			tc := newTestCluster(t, 0, func(cfg *Config) {
+				faults = faultfs.New(cfg.FS)
+				cfg.FS = faults
+			})
+
+			faults.SetHook(faultfs.FailAt(faults.OpCount()+step, true))
+			_, err := tc.PrepareUpgrade(ctx, asUser("root"))
+			isInterrupted = err != nil
+			_ = tc.Close() // its disk accepts no more writes
+
+			faults.SetHook(nil)
+			tc.start()
+			_, err = tc.PrepareUpgrade(ctx, asUser("root"))
+			require.NoError(t, err)
+
+			images := journal.RollbackImages{FS: tc.fs.CrashClone(vfs.Choice{}), Dirs: tc.cfg.NameDirs}
+			require.True(t, images.Inspect().HasImage, "killed at step %d", step)
+		})
+	}
+}
+
 // Neither unreadable files nor a truncate that never finishes can block a rollback.
 func TestUpgradeRollbackNeedsOnlyItsImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -181,6 +181,17 @@ func (r RollbackImages) Save(info fsimage.Info, sections []dfs.Section) error {
 	})
 }
 
+// Sync makes an upgrade's existing image durable. The process that saved it may have died before it
+// synced the directories.
+func (r RollbackImages) Sync(upgrade dfs.TxID) error {
+	return r.writeToAllDirs(func(dir string) error {
+		if _, err := r.FS.Stat(path.Join(dir, fsimage.ImageFileName(upgrade))); err != nil {
+			return err
+		}
+		return errors.Join(r.FS.SyncDir(dir), r.FS.SyncDir(path.Dir(dir)))
+	})
+}
+
 // Vote durably records a vote. It lasts until the upgrade ends, or ReplaceHardState is called.
 func (r RollbackImages) Vote(upgrade dfs.TxID, v RollbackVote) error {
 	return r.writeMarker(formatMarker(votedMarker, upgrade) + "_" + v.Group + "_" + url.QueryEscape(v.Founder))
