@@ -45,6 +45,8 @@
 //     are not checked, nor are the longer replicas.
 //   - With colinmarc-calls, a required create may fail if a DataNode is down while it runs, unless
 //     the file is erasure-coded. That library recovers no pipeline, and writes no such files.
+//   - With hadoop-calls, a required write may fail after a second machine has failed, if the
+//     NameNode refuses its pipeline of one and tells it to reopen the file.
 //   - The redundancy of an open block is checked while it is written only beside a lasting fault,
 //     or on three machines. Otherwise it is checked once it is closed.
 //   - With best-effort, a flush of Redoubt's client needs only one copy, even on three machines.

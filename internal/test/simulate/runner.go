@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/client"
@@ -135,6 +136,8 @@ type runner struct {
 	upgrade    *upgradeRun     // the round's upgrade, or nil
 	violations []error
 	permanent  *permanentFault // the round's fault that does not end by itself, or nil
+
+	machineFaults atomic.Int32 // the number that have begun
 }
 
 // permanentFault is a fault that lasts until its round has been verified.
@@ -397,7 +400,8 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 		r.counter.countOp(step.Op.Kind, result.Outcome)
 		if result.Outcome == workload.OK {
 			r.inspector.CheckDurableEdits()
-		} else if step.Required && result.Outcome != workload.Skipped && !r.excusesCreate(step.Op, result, serving) {
+		} else if step.Required && result.Outcome != workload.Skipped &&
+			!r.excusesCreate(step.Op, result, serving) && !r.excusesReopening(result) {
 			r.inspector.withLock(func() {
 				r.inspector.addViolationLocked(checkAvailable, "%s of %s failed: %v",
 					step.Op.Kind, result.Path, result.Err)
@@ -426,6 +430,13 @@ func (r *runner) excusesCreate(op workload.Op, result workload.Result, serving [
 	return op.Kind == workload.Create && isByColinmarc && wasDataNodeDown
 }
 
+// excusesReopening reports whether the NameNode has told Hadoop's client to reopen a file, after a
+// second machine has failed. A stream that was opened during the first failure replaces no DataNode.
+func (r *runner) excusesReopening(result workload.Result) bool {
+	mustReopen := result.Err != nil && strings.Contains(result.Err.Error(), "only one DataNode left")
+	return mustReopen && r.plan.Shape.HadoopCalls && r.machineFaults.Load() > 1
+}
+
 // startFault injects the step's fault after the delay in step.Event, and schedules its end.
 func (r *runner) startFault(step Step) {
 	info, _ := findFaultInfo(step.Fault.Kind)
@@ -434,6 +445,7 @@ func (r *runner) startFault(step Step) {
 	}
 	if step.isMachineFault() {
 		r.faults.Wait() // even in a shrunk plan, one machine fails at a time
+		r.machineFaults.Add(1)
 	}
 	if step.Permanent {
 		r.permanent = new(permanentFault)
