@@ -64,6 +64,8 @@ func TestDataNodeIsOfferedAgainOnlyAfterRestart(t *testing.T) {
 
 		for range 2 {
 			failed.incarnation++
+			register()
+
 			for _, want := range []int{3, 3, 2} {
 				require.Len(t, r.replaceLastNode(lb, register).Locs, want)
 			}
