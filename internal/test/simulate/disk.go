@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"redoubt/vfs"
 )
@@ -19,8 +20,8 @@ type Disk struct {
 	hadFault atomic.Bool
 	// isLeftOut is set while a DataNode's configuration lacks the volume.
 	isLeftOut atomic.Bool
-	// lastDelay is when a fault last slowed an operation down, in Unix nanoseconds.
-	lastDelay atomic.Int64
+	// lastDelay is when a fault last slowed an operation down, or nil.
+	lastDelay atomic.Pointer[time.Time]
 
 	mu     sync.Mutex // also held during each I/O operation on the disk
 	mem    *vfs.Mem

@@ -155,7 +155,7 @@ func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 		}
 		outcome := (*rule)(d, op)
 		if outcome.delay > 0 {
-			d.lastDelay.Store(time.Now().UnixNano())
+			d.lastDelay.Store(new(time.Now()))
 			_ = backoff.Sleep(ctx, outcome.delay) // the caller notices if the process has died
 		}
 		if outcome.stall != nil {
@@ -182,8 +182,8 @@ func (c *Cluster) chooseStallTimeout(d *Disk) time.Duration {
 
 	// A server times a write together with its sync, so a slow operation just before the stall
 	// counts.
-	if slowFor := time.Since(time.Unix(0, d.lastDelay.Load())); slowFor <= maxDiskDelay {
-		return vfs.DefaultStallTimeout - slowFor
+	if delayedAt := d.lastDelay.Load(); delayedAt != nil && time.Since(*delayedAt) <= maxDiskDelay {
+		return vfs.DefaultStallTimeout - time.Since(*delayedAt)
 	}
 	return vfs.DefaultStallTimeout
 }
