@@ -751,16 +751,16 @@ func TestRollbackIsRefusedWhileANameNodeIsActive(t *testing.T) {
 	})
 }
 
-// The power fails at every I/O of each step, on the first leader or on all NameNodes. Afterwards
-// they must agree on the old state or the new one, and on the new one if the step was acknowledged
-// or is repeated.
+// The power fails at every I/O of each step, on the first leader, on a follower or on all NameNodes.
+// Afterwards they must agree on the old state or the new one, and on the new one if the step was
+// acknowledged or is repeated.
 func TestUpgradeStepsSurviveCrashesInRaftGroup(t *testing.T) {
 	for _, step := range []string{"prepare", "finalize", "rollback"} {
 		stride := long.CaseCountForConcurrencyTests(9, 1)
 		if step == "rollback" && !long.Enabled() {
 			stride *= 5 // most of its I/O is that of any start
 		}
-		for _, victims := range []int{1, 3} {
+		for _, victims := range [][]int{{0}, {2}, {0, 1, 2}} {
 			t.Run(fmt.Sprint(step, " ", victims), func(t *testing.T) {
 				for point, crashed := 0, true; crashed && !t.Failed(); point += stride {
 					runHATest(t, 0, func(tc *testCluster) {
@@ -773,9 +773,9 @@ func TestUpgradeStepsSurviveCrashesInRaftGroup(t *testing.T) {
 	}
 }
 
-// crashDuringUpgradeStep stops the disks of the first peers after the given number of I/Os, and
+// crashDuringUpgradeStep stops the disks of the listed peers after the given number of I/Os, and
 // checks the state after a restart. It reports whether a disk has stopped.
-func (c *haTestCluster) crashDuringUpgradeStep(step string, victims, point int) (crashed bool) {
+func (c *haTestCluster) crashDuringUpgradeStep(step string, victims []int, point int) (crashed bool) {
 	tc := c.r
 	before, after := upgradeOutcome{}, upgradeOutcome{upgrading: true}
 	if step != "prepare" {
@@ -798,14 +798,15 @@ func (c *haTestCluster) crashDuringUpgradeStep(step string, victims, point int) 
 	if step == "rollback" {
 		c.stopPeers()
 	}
-	for _, peer := range c.peers[:victims] {
-		peer.fs.StopAfter(peer.fs.Steps() + point)
+	for _, i := range victims {
+		c.peers[i].fs.StopAfter(c.peers[i].fs.Steps() + point)
 	}
 	if c.tryUpgradeStep(step) {
 		before = after
 	}
 	synctest.Wait()
-	for i, peer := range c.peers[:victims] {
+	for _, i := range victims {
+		peer := c.peers[i]
 		crashed = crashed || peer.fs.Stopped()
 		peer.fs.StopAfter(peer.fs.Steps())
 		choices := peer.fs.Choices(4, uint64(point))

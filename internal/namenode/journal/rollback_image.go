@@ -128,8 +128,14 @@ func (r RollbackImages) Inspect() (status RollbackStatus) {
 func (r RollbackImages) writeToAllDirs(write func(dir string) error) error {
 	var errs []error
 	for _, dir := range r.Dirs {
-		_, err := r.FS.Stat(path.Join(dir, "current")) // a disk that is not mounted must stay empty
+		// A disk that is not mounted must stay empty. An interrupted rollback may have left one with
+		// only the rollback directory.
+		_, err := r.FS.Stat(path.Join(dir, currentDir))
 		dir = path.Join(dir, rollbackDir)
+		if err != nil {
+			_, err = r.FS.Stat(dir)
+		}
+
 		if err == nil {
 			err = r.FS.MkdirAll(dir)
 		}
