@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"redoubt/vfs"
 )
@@ -20,8 +19,8 @@ type Disk struct {
 	hadFault atomic.Bool
 	// isLeftOut is set while a DataNode's configuration lacks the volume.
 	isLeftOut atomic.Bool
-	// lastDelay is when a fault last slowed an operation down, or nil.
-	lastDelay atomic.Pointer[time.Time]
+	// lastDelay is when a fault last slowed down or stalled an operation, or nil.
+	lastDelay atomic.Pointer[period]
 
 	mu     sync.Mutex // also held during each I/O operation on the disk
 	mem    *vfs.Mem

@@ -187,13 +187,10 @@ func unplugDisk(in *injection, unplugged *Disk) {
 	})
 }
 
-// maxDiskDelay is the most that a slow disk adds to one operation.
-const maxDiskDelay = time.Second
-
 // slowDownDisk makes a disk's reads, writes and syncs slow until the fault ends.
 func slowDownDisk(in *injection, n *Node) {
 	slow := pickOne(in, n.Disks)
-	limit := pickOne(in, []int{20, 200, int(maxDiskDelay.Milliseconds())})
+	limit := pickOne(in, []int{20, 200, 1000})
 	in.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
 		if d != slow || !op.IsMutation() && op.Kind != faultfs.Read {
 			return diskOutcome{}

@@ -153,9 +153,8 @@ func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 		if f.process.dead.Load() || d.IsLost() {
 			break
 		}
-		outcome := (*rule)(d, op)
+		outcome, began := (*rule)(d, op), time.Now()
 		if outcome.delay > 0 {
-			d.lastDelay.Store(new(time.Now()))
 			_ = backoff.Sleep(ctx, outcome.delay) // the caller notices if the process has died
 		}
 		if outcome.stall != nil {
@@ -166,12 +165,18 @@ func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 			}
 			timeout.Stop()
 		}
+		if outcome.delay > 0 || outcome.stall != nil {
+			d.lastDelay.Store(&period{began, time.Now()})
+		}
 		if outcome.err != nil || outcome.divert != nil {
 			return outcome
 		}
 	}
 	return diskOutcome{}
 }
+
+// period is an interval of virtual time.
+type period struct{ began, ended time.Time }
 
 // chooseStallTimeout returns how long d must stall before its server may give up on it. Only a
 // disk that has a substitute may be given up during a brief delay.
@@ -180,10 +185,9 @@ func (c *Cluster) chooseStallTimeout(d *Disk) time.Duration {
 		return maxBriefDelay + time.Second
 	}
 
-	// A server times a write together with its sync, so a slow operation just before the stall
-	// counts.
-	if delayedAt := d.lastDelay.Load(); delayedAt != nil && time.Since(*delayedAt) <= maxDiskDelay {
-		return vfs.DefaultStallTimeout - time.Since(*delayedAt)
+	// A server times a write together with its sync, so a delay that has only just ended counts.
+	if last := d.lastDelay.Load(); last != nil && time.Since(last.ended) < 50*time.Millisecond {
+		return vfs.DefaultStallTimeout - time.Since(last.began)
 	}
 	return vfs.DefaultStallTimeout
 }
