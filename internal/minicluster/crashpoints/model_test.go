@@ -72,6 +72,7 @@ type modelFile struct {
 	writer    *client.Writer
 
 	nextIsNewBlock bool
+	isConcatTarget bool
 }
 
 func (f *modelFile) lastBlockLength() int {
@@ -135,11 +136,13 @@ func (m *model) runOperation(ctx context.Context, c *minicluster.Cluster) {
 			f.blockEnds = append(f.blockEnds, len(f.data)+end)
 		}
 		f.data = append(f.data, source.data...)
-		f.surviving = len(f.data)
+		f.surviving, f.isConcatTarget = len(f.data), true
 		delete(m.files, other)
 	default:
-		// After a short block, the NameNode decides where the next one ends, unless that is new.
-		newBlock := choice%4 == 0 || (len(f.data)-f.lastBlockLength())%blockSize != 0
+		// After a short block or a concat, the NameNode decides where the next block ends, unless
+		// that is new.
+		followsShortBlock := (len(f.data)-f.lastBlockLength())%blockSize != 0
+		newBlock := choice%4 == 0 || followsShortBlock || f.isConcatTarget
 		f.writer, err = cl.Append(ctx, path, client.AppendOptions{NewBlock: newBlock})
 		m.abortAtEnd(f.writer, err)
 		f.nextIsNewBlock = newBlock
