@@ -48,9 +48,6 @@ type upgradeProgress struct {
 type pendingRollbackImage struct {
 	view    *namespace.CheckpointView
 	earlier *pendingRollbackImage // of an upgrade that has ended, as when the log is replayed
-	// isOrphaned is set once another image has replaced the namespace, which then no longer counts
-	// the view. The namespace lock guards it.
-	isOrphaned bool
 }
 
 func newRollbackImageKeeper(cfg *Config, ns *namespace.State, nsMu sync.Locker) *rollbackImageKeeper {
@@ -85,9 +82,6 @@ func (k *rollbackImageKeeper) noteUpgradeEditLocked() {
 func (k *rollbackImageKeeper) noteRestoreLocked() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for p := k.pending; p != nil; p = p.earlier {
-		p.isOrphaned = true
-	}
 	k.publishLocked()
 }
 
@@ -215,9 +209,7 @@ func (k *rollbackImageKeeper) release(done *pendingRollbackImage) {
 	*link = nil
 
 	for p := done; p != nil; p = p.earlier {
-		if !p.isOrphaned {
-			k.ns.ReleaseCheckpointView(p.view)
-		}
+		k.ns.ReleaseCheckpointView(p.view)
 	}
 }
 

@@ -59,6 +59,7 @@ type CheckpointView struct {
 	epochs          epochHistory
 	unproven        ordered.Map[dfs.BlockID, UnprovenBlock]
 	meta            Meta
+	generation      uint64 // of the State
 }
 
 // NewCheckpointView returns a copy-on-write view of the namespace, which can be read without a
@@ -74,6 +75,7 @@ func (s *State) NewCheckpointView() *CheckpointView {
 		snapshots:       s.history.snap.copyOnWriteView(),
 		epochs:          s.epochs,
 		unproven:        s.unproven.byID.Clone(),
+		generation:      s.generation,
 	}
 
 	digest := s.Digest()
@@ -95,7 +97,13 @@ func (s *State) NewCheckpointView() *CheckpointView {
 
 // ReleaseCheckpointView releases a view returned by NewCheckpointView. Copy-on-write stops once all
 // views are released. The caller must hold the write lock.
-func (s *State) ReleaseCheckpointView(*CheckpointView) {
+func (s *State) ReleaseCheckpointView(view *CheckpointView) {
+	// Restore has replaced the tables that counted this view. If the new ones missed a view in their
+	// count, they would not copy their pages during the next checkpoint.
+	if view.generation != s.generation {
+		return
+	}
+
 	s.tree.ReleaseView()
 	s.retry.entries.ReleaseView()
 	s.groups.releaseView()

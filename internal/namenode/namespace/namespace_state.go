@@ -41,6 +41,8 @@ type State struct {
 	// decoder holds the op structs that each Apply reuses. A decoded op's strings point into the
 	// caller's edit record, so they must be copied before being stored.
 	decoder *op.Decoder
+	// generation counts the calls of reset, each of which replaces all tables.
+	generation uint64
 }
 
 // Options configures a new namespace; the zero value is usable. Except for Seed and CacheLock, the
@@ -93,6 +95,8 @@ func (s *State) reset() {
 		events:   eventLog{tree: &s.tree, enabled: s.events.enabled},
 		decoder:  new(op.Decoder),
 		unproven: newUnprovenBlocks(),
+
+		generation: s.generation + 1,
 	}
 }
 

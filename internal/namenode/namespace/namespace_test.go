@@ -376,3 +376,20 @@ func TestFailedRestoreLeavesValidNamespace(t *testing.T) {
 	require.True(t, ok)
 	require.NoError(t, s.CheckInvariants())
 }
+
+// A Raft peer may receive an image while it writes a checkpoint, and release that view afterwards.
+func TestViewFromBeforeRestoreDoesNotAffectLaterViews(t *testing.T) {
+	tn := newTestNamespace(t)
+	tn.writeFile("/f", 1)
+	earlier := tn.s.NewCheckpointView()
+	require.NoError(t, tn.s.Restore(saveToMemImage(t, earlier)))
+	tn.s.ReleaseCheckpointView(earlier)
+
+	view := tn.s.NewCheckpointView()
+	defer tn.s.ReleaseCheckpointView(view)
+	tn.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "f"})
+
+	loaded := New(Options{})
+	require.NoError(t, loaded.Restore(saveToMemImage(t, view)))
+	require.Equal(t, view.Digest(), loaded.Digest())
+}
