@@ -290,9 +290,17 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd protocol.Command) {
 		if cmd.Kind == protocol.CmdRecover && cmd.Stripe == nil && len(cmd.Sources) > 0 {
 			in.copies[cmd.Block] = true
 		}
-		if b := in.open.acked[cmd.Block.ID]; b != nil && cmd.Kind == protocol.CmdRecover && cmd.NewLength >= 0 {
-			b.Length = min(b.Length, cmd.NewLength) // a truncate removes acknowledged bytes
+
+		// A truncate removes acknowledged bytes.
+		isTruncate := cmd.Kind == protocol.CmdRecover && cmd.NewLength >= 0
+		if b := in.open.acked[cmd.Block.ID]; b != nil && isTruncate {
+			b.Length = min(b.Length, cmd.NewLength)
 		}
+		if b, ok := in.synced[cmd.Block.ID]; ok && isTruncate {
+			b.Length = min(b.Length, cmd.NewLength)
+			in.synced[b.ID] = b
+		}
+
 		state := in.nodeStateLocked(n)
 		if cmd.Kind == protocol.CmdInvalidate {
 			for _, b := range cmd.Blocks {

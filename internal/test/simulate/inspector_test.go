@@ -318,6 +318,32 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.remove(replicas[2])
 			c.expectViolation(checkDeletion, replicas[2].node.Name)
 		}},
+		{"deletion of the last truncated replica", Config{}, func(c *inspectedCluster) {
+			const newLength = 512
+			id := c.firstBlock("/plain/f")
+			replicas := c.replicas(id)
+			c.in.withLock(func() { // as after an hsync
+				c.in.synced[id] = dfs.Block{ID: id, GenStamp: replicas[0].genStamp, Length: BlockSize}
+			})
+			_, err := c.client.Truncate(c.t.Context(), "/plain/f", newLength)
+			require.NoError(c.t, err)
+
+			// Two DataNodes have done their part of the recovery, but the NameNode does not know yet.
+			b, _, err := c.NameNode().FsckBlock(fsckCaller, id)
+			require.NoError(c.t, err)
+			cmd := protocol.Command{Kind: protocol.CmdRecover, Block: b.Block, NewLength: newLength}
+			c.in.checkCommand(replicas[0].node, 0, cmd)
+			for _, r := range replicas[:2] {
+				c.writeFile(r.volume, r.dataFile, c.data[:newLength])
+				r.volume.Current().SyncAll()
+			}
+
+			c.remove(replicas[2])
+			c.remove(replicas[1])
+			require.Empty(c.t, c.in.Violations())
+			c.remove(replicas[0])
+			c.expectViolation(checkDeletion, replicas[0].node.Name)
+		}},
 		{"deletion of a needed internal block", Config{}, func(c *inspectedCluster) {
 			id := c.firstBlock("/ec/f")
 			c.remove(c.replicas(id)[0])
