@@ -365,7 +365,8 @@ func TestMigrateHAPairUnderLoadAndRollBack(t *testing.T) {
 	for _, name := range []string{"nn1", "nn2"} {
 		restoreHadoopsFiles(t, filepath.Join(c.dir, name))
 	}
-	for _, role := range []string{"jn2", "jn3", "dn1", "nn1"} {
+	// Start the JournalNodes that were imported. jn3 may have an edit that was never acknowledged.
+	for _, role := range []string{"jn1", "jn2", "dn1", "nn1"} {
 		sh.mustRun("./hadoop-ha", "start", c.dir, role)
 	}
 	waitForDataNodes(t, c.webAddrs[0], 1)
