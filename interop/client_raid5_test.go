@@ -305,6 +305,13 @@ func TestRAID5ReadableWithDataNodeDown(t *testing.T) {
 		return p.nameNodeMetric(t, `datanodes{state="dead"}`) == 1 && p.nameNodeMetric(t, "parity_rebuilds_total") > 0 &&
 			p.nameNodeMetric(t, "parity_degraded") == 0 && p.nameNodeMetric(t, `blocks{state="low_redundancy"}`) == 0
 	})
+
+	// A block that was waiting for a group may have one replica left. As in HDFS, it stops counting
+	// as under-replicated once its copy is scheduled, so ask fsck whether the copy exists.
+	nothingAtRisk := regexp.MustCompile(`One more failure could lose:\s+0 block`)
+	waitForCondition(t, "no block at risk", 60*time.Second, func() bool {
+		return nothingAtRisk.MatchString(s.fsckParityGroupReport())
+	})
 	groups := s.fsckParityGroupReport()
 	require.Regexp(t, `Degraded groups:\s+0`, groups)
 	require.Regexp(t, `Lost groups:\s+0`, groups)
