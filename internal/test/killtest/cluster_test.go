@@ -178,14 +178,26 @@ func (c *testCluster) waitForLiveDataNodes(t *testing.T, cl *client.Client, n in
 	})
 }
 
-// waitForFullRedundancy waits until safe mode is off and no block is under-replicated or missing.
+// waitForFullRedundancy waits until safe mode is off and no block is under-replicated, missing or
+// being repaired.
 func (c *testCluster) waitForFullRedundancy(t *testing.T, cl *client.Client) {
 	pollUntil(t, 3*time.Minute, "full redundancy", func(ctx context.Context) (bool, string) {
 		on, err := cl.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
 		if err != nil || on {
 			return false, fmt.Sprintf("safe mode %v, %v", on, err)
 		}
-		s, err := cl.FsStats(ctx)
-		return err == nil && s.UnderReplicated == 0 && s.Missing == 0, fmt.Sprintf("%+v, %v", s, err)
+
+		_, metrics, err := c.FindActiveNameNode(ctx)
+		if err != nil {
+			return false, err.Error()
+		}
+
+		// As in HDFS, a block stops counting as under-replicated once its copy is scheduled.
+		for _, state := range []string{"low_redundancy", "missing", "pending_repair"} {
+			if count, ok := metrics[fmt.Sprintf("blocks{state=%q}", state)]; !ok || count > 0 {
+				return false, fmt.Sprintf("%s: %d blocks (reported: %v)", state, count, ok)
+			}
+		}
+		return true, ""
 	})
 }
