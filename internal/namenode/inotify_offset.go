@@ -97,8 +97,8 @@ func (n *NameNode) announceLostEdits(ctx context.Context) error {
 	return n.addEventOffset(ctx, n.LastTxID()+1, 1)
 }
 
-// addEventOffset gives the transactions from firstTxID on a new offset, and keeps that many offsets in
-// all. The new one follows the clock, because lost edits may have raised the old one too.
+// addEventOffset assigns a new offset to the transactions from firstTxID on, and retains keep
+// offsets in all. The new one follows the clock, because lost edits may have raised the old one too.
 func (n *NameNode) addEventOffset(ctx context.Context, firstTxID dfs.TxID, keep int) error {
 	if n.FeatureLevel() < feature.EventOffsets {
 		return nil
