@@ -3,8 +3,8 @@ module redoubt/interop
 go 1.27.0
 
 require (
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.10
+	github.com/chromedp/chromedp v0.25.2
 	github.com/colinmarc/hdfs/v2 v2.4.0 // an old release, as in rclone; goclient has the newest
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/jcmturner/gokrb5/v8 v8.4.4
