@@ -43,6 +43,8 @@ type ClusterConfig struct {
 	Proxy *Proxy
 	// Hosts places servers on other hosts than the loopback interface, by name.
 	Hosts map[string]Host
+	// Security has the superuser's credentials, if Settings enable Kerberos.
+	Security client.SecurityConfig
 }
 
 // Host is a network interface or a network namespace of this machine.
@@ -189,7 +191,7 @@ func (c *Cluster) StartWith(ctx context.Context, start func(*Server) error) erro
 		}
 	}
 
-	admin, err := client.Open(client.Config{NameNodes: c.NameNodeAddrs()})
+	admin, err := client.Open(client.Config{NameNodes: c.NameNodeAddrs(), Security: c.cfg.Security})
 	if err != nil {
 		return err
 	}

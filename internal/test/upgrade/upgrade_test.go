@@ -30,11 +30,13 @@ import (
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
+	"redoubt/internal/security/kerberos"
 	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/testbin"
 	"redoubt/internal/wire/control"
+	"redoubt/internal/wire/hadooprpc"
 )
 
 const (
@@ -131,6 +133,10 @@ type cluster struct {
 	admin     *client.Client
 	direct    map[*process.Server]*client.Client // each talks to only one NameNode
 	succeeded atomic.Int64                       // operations of the load
+
+	// hasCopies is set if the DataNodes keep copies of the namespace. High availability needs none,
+	// and with Kerberos they depend on the feature level.
+	hasCopies bool
 }
 
 // startCluster starts the given number of NameNodes and four DataNodes from the programs in bin.
@@ -156,7 +162,8 @@ func newClusterFromConfig(t *testing.T, cfg process.ClusterConfig) *cluster {
 	require.NoError(t, err)
 	testbin.KillOnCleanup(t, servers)
 	c := &cluster{Cluster: servers, t: t, direct: map[*process.Server]*client.Client{}}
-	c.config = client.Config{NameNodes: c.NameNodeAddrs(), RetryTimeout: stepTimeout}
+	c.config = client.Config{NameNodes: c.NameNodeAddrs(), RetryTimeout: stepTimeout, Security: cfg.Security}
+	c.hasCopies = cfg.NameNodes == 1 && cfg.Security.Login == nil
 	c.config.Write.BestEffort = true // a small cluster may have no spare DataNode
 	c.admin = c.openClient(c.config.NameNodes...)
 	for _, nn := range c.NameNodes {
@@ -334,16 +341,21 @@ func TestReleasesRestoreEachOthersCopies(t *testing.T) {
 }
 
 // waitForCopies waits until every DataNode has a copy of the namespace with all edits so far. The
-// load must be running. It does nothing with high availability, which needs no copies.
+// load must be running. It does nothing in a cluster without copies.
 func (c *cluster) waitForCopies() {
-	if len(c.NameNodes) > 1 {
+	if !c.hasCopies {
 		return
+	}
+
+	var auth *hadooprpc.Credentials
+	if login := c.config.Security.Login; login != nil {
+		auth = &hadooprpc.Credentials{Login: (*kerberos.Login)(login)}
 	}
 
 	now := time.Now().UnixMilli()
 	isCurrent := func(found protocol.NameManifest) bool { return found.SetAsideAt == 0 && found.EditedAt > now }
 	for _, dn := range c.DataNodes {
-		holder := control.NewNameCopyClient(control.ClientConfig{Addr: dn.RPCAddr, User: site.CurrentUser()})
+		holder := control.NewNameCopyClient(control.ClientConfig{Addr: dn.RPCAddr, User: site.CurrentUser(), Auth: auth})
 		c.waitUntil(dn.Name+" has a current copy of the namespace", func() bool {
 			reply, err := holder.ListNameCopies(c.t.Context())
 			return err == nil && slices.ContainsFunc(reply.Copies, isCurrent)
@@ -430,11 +442,13 @@ func testLateDowngrade(t *testing.T, c *cluster, old string) {
 // pipeline has a spare. The last DataNode has only an array, whose disks are its subdirectories a, b
 // and c. The directory /b uses RAID-5 across nodes.
 func startThreeMachines(t *testing.T, bin string, nameNodes int) *cluster {
-	c := newClusterFromConfig(t, process.ClusterConfig{
-		Dir: t.TempDir(), NameNodes: nameNodes, DataNodes: 3, Programs: bin,
-		Settings: []string{"dfs.namenode.fs-limits.min-block-size=1k",
-			"redoubt.raid.encode.delay=1s"},
-	})
+	return startThreeMachinesFromConfig(t, process.ClusterConfig{NameNodes: nameNodes, Programs: bin})
+}
+
+func startThreeMachinesFromConfig(t *testing.T, cfg process.ClusterConfig) *cluster {
+	cfg.Dir, cfg.DataNodes = t.TempDir(), 3
+	cfg.Settings = append(cfg.Settings, "dfs.namenode.fs-limits.min-block-size=1k", "redoubt.raid.encode.delay=1s")
+	c := newClusterFromConfig(t, cfg)
 	c.config.Write.BestEffort = false
 
 	dn := c.DataNodes[2]
