@@ -40,7 +40,7 @@ const (
 	maxDeletionDelay = 5 * time.Second
 	// maxRefusalPeriod is how long deletions are refused because the copy does not catch up.
 	maxRefusalPeriod = 30 * time.Second
-	// nameNodeProbeTimeout is how long the NameNode then has to show that it is still there.
+	// nameNodeProbeTimeout is how long a deletion waits for its NameNode to show that it is still there.
 	nameNodeProbeTimeout = 2 * time.Second
 	// lastPassTimeout limits how long a clean stop waits for its update of the copy.
 	lastPassTimeout = 2 * time.Second
@@ -195,13 +195,14 @@ var errCopyIsBehind = errors.New("the copy of the namespace may lack the edits b
 // After maxRefusalPeriod, a response is enough. Otherwise a bad disk would keep all others from
 // being freed.
 func (f *follower) awaitPass(ctx context.Context, s *session, epoch uint64) error {
-	isSafe := !f.guardsDeletions() || f.requestPass(ctx, maxDeletionDelay)
+	isGuarded := f.guardsDeletions()
+	isCurrent := isGuarded && f.requestPass(ctx, maxDeletionDelay)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 
 	f.mu.Lock()
-	if isSafe {
+	if isCurrent || !isGuarded {
 		f.refusingSince = time.Time{}
 	} else if f.refusingSince.IsZero() {
 		f.refusingSince = time.Now()
@@ -209,14 +210,16 @@ func (f *follower) awaitPass(ctx context.Context, s *session, epoch uint64) erro
 	refusingSince := f.refusingSince
 	f.mu.Unlock()
 
-	if isSafe {
+	if !isGuarded {
 		return nil
 	}
-	if time.Since(refusingSince) < maxRefusalPeriod {
+	if !isCurrent && time.Since(refusingSince) < maxRefusalPeriod {
 		return errCopyIsBehind
 	}
 
-	// A machine that has lost power breaks no connection, so a slow pass proves nothing either way.
+	// The NameNode that has decided must still be there. A successful pass may have reached one that
+	// was restored from this very copy. A slow pass proves nothing either way, because a machine that
+	// has lost power breaks no connection.
 	ctx, cancel := context.WithTimeout(ctx, nameNodeProbeTimeout)
 	defer cancel()
 	reply, err := s.handshake(ctx)

@@ -342,6 +342,22 @@ func TestDeletionIsRefusedIfTheNameNodeHasVanished(t *testing.T) {
 	}
 }
 
+// A NameNode that was restored from the copy makes the pass succeed, without the edit of the deletion.
+func TestDeletionIsRefusedIfThePassReachesARestoredNameNode(t *testing.T) {
+	runCopyTest(t, func(c *copyTest) {
+		c.start(protocol.NameCopyFollow)
+		b := c.storeReplica()
+
+		lost := c.names
+		c.setHistory(newFakeNameDir(t, 1, 3))
+		c.nn.updateStateAndWakeWaiters(func() { c.nn.epoch = 2 })
+		c.names = lost // gets the edit of the deletion
+
+		require.False(c, c.deleteReplica(b))
+		c.requireCopies("/d1 3")
+	})
+}
+
 func TestDeletionIsRefusedForALimitedTimeIfThePassFails(t *testing.T) {
 	for name, fail := range map[string]func(*copyTest){
 		"source fails":       func(c *copyTest) { c.names.setReadError(syscall.EIO) },

@@ -67,6 +67,7 @@ func (dn *DataNode) sweepQuarantine(ctx context.Context, opts blockstore.SweepOp
 func (s *session) reportQuarantinedReplicas(
 	ctx context.Context, replicas []dfs.QuarantinedReplica,
 ) ([]dfs.ReplicaNeed, error) {
+	epoch := s.epochIfNameNodeActive()
 	needs := make([]dfs.ReplicaNeed, len(replicas))
 	rest := needs
 	for batch := range slices.Chunk(replicas, batchsize.Limit(control.MaxQuarantineReport)) {
@@ -89,7 +90,7 @@ func (s *session) reportQuarantinedReplicas(
 
 	// A quarantined file may be the last replica of a block that the copy of the namespace still has.
 	if slices.Contains(needs, dfs.NeedDeleted) {
-		if err := s.dn.follower.awaitPass(ctx, s, s.epochIfNameNodeActive()); err != nil {
+		if err := s.dn.follower.awaitPass(ctx, s, epoch); err != nil {
 			return nil, err
 		}
 	}
