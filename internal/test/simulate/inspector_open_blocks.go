@@ -55,6 +55,8 @@ type openBlockHistory struct {
 	acked    map[dfs.BlockID]*ackedBlock
 	lastLoss map[*Node]time.Time // when each DataNode last lost its unsynced writes
 	hasFault atomic.Bool         // a destructive fault has begun since measureLosses last ran
+	// unproven lists the blocks whose length a recovery has ever left unproven.
+	unproven []dfs.BlockID
 }
 
 // TrackOpenFile begins to watch the bytes of an hflush or hsync. Call it when they are
@@ -85,9 +87,10 @@ func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 		if earlier := in.open.acked[b.ID]; earlier != nil {
 			b.waivers = append(earlier.waivers, ack.Waiver)
 			b.mayBeDamaged = b.mayBeDamaged || earlier.mayBeDamaged
-			// The NameNode may have accepted the length while the longer replica's volume was away.
-			b.extendsUnproven = b.extendsUnproven || earlier.extendsUnproven || earlier.unprovenBy != 0
+			b.extendsUnproven = b.extendsUnproven || earlier.extendsUnproven
 		}
+		// The NameNode may have accepted the length while the longer replica's volume was away.
+		b.extendsUnproven = b.extendsUnproven || slices.Contains(in.open.unproven, b.ID)
 		in.open.acked[b.ID] = b
 		copies := countFunc(in.c.DataNodes, func(n *Node) bool {
 			covers := func(r diskReplica) bool { return r.hasAllBytesOf(b.Block) }
@@ -247,6 +250,9 @@ func (in *Inspector) recordRecoveryResult(req *control.CommitSyncRequest) {
 		if b != nil && req.NewLength < b.Length {
 			in.c.log.Info("PLAN: a recovery shortens a block", "block", b.Block, "acknowledged", b.Length, "length", req.NewLength,
 				"replicas", describeDiskReplicas(in.readAllReplicasLocked(in.c.DataNodes, b.ID, currentState)))
+		}
+		if req.Unproven {
+			in.open.unproven = append(in.open.unproven, req.Block.ID)
 		}
 		// After a rollback, another recovery may find only the copies of what the first has left.
 		isRepeated := b != nil && req.Block.GenStamp < b.unprovenBy && req.NewLength == b.unprovenLength
