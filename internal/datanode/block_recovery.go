@@ -384,12 +384,7 @@ func (dn *DataNode) recoverReplicas(
 		log.Warn("replica excluded from recovery", "block", cmd.Block.String(), "err", err)
 	}
 
-	recovered := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: commit.NewLength}
-	isSelf := func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID }
-	if slices.ContainsFunc(commit.Targets, isSelf) { // the local replica is the copies' source
-		commit.Targets = append(commit.Targets, dn.replaceTooShortReplicas(ctx, recovered, short)...)
-	}
-	return nil
+	return dn.restoreRedundancy(ctx, cmd, commit, short)
 }
 
 // updateReplicas decides the length, gives it to the replicas that are long enough, and fills in
@@ -488,6 +483,39 @@ func updateReplicasInParallel(
 // replaceShortReplicasTimeout limits the time that a block recovery spends on replacing replicas
 // that are too short, so that the recovery ends before the NameNode retries it.
 const replaceShortReplicasTimeout = 5 * time.Second
+
+// restoreRedundancy copies a recovered block to the members whose replicas are too short, and adds
+// them to commit, which makes all other replicas stale.
+//
+// The source is the primary's replica. If that is short itself, and only one other is not, the
+// primary fetches that first. A failure then fails the recovery, because the other DataNode may be
+// gone, and the short replicas may be the last with the bytes from before an append. That ends once
+// the members are overdue, or a full disk could keep the file open.
+func (dn *DataNode) restoreRedundancy(
+	ctx context.Context, cmd protocol.Command, commit *control.CommitSyncRequest, short []protocol.Target,
+) error {
+	recovered := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: commit.NewLength}
+	isSelf := func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID }
+
+	if i := slices.IndexFunc(short, isSelf); i >= 0 && len(commit.Targets) == 1 {
+		fetchCtx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
+		defer cancel()
+
+		source := transferAddr(&commit.Targets[0].Node)
+		switch err := dn.requestTransfer(fetchCtx, source, recovered, short[i]); {
+		case err == nil:
+			commit.Targets = append(commit.Targets, short[i])
+			short = slices.Delete(short, i, i+1)
+		case cmd.Overdue < len(cmd.Targets):
+			return fmt.Errorf("the replica at %s would be the only one, and cannot be copied: %w", source, err)
+		}
+	}
+
+	if slices.ContainsFunc(commit.Targets, isSelf) {
+		commit.Targets = append(commit.Targets, dn.replaceTooShortReplicas(ctx, recovered, short)...)
+	}
+	return nil
+}
 
 // replaceTooShortReplicas copies the recovered block b to DataNodes that have a short replica or
 // none, and returns the DataNodes that received it. This keeps the block's redundancy.

@@ -440,6 +440,50 @@ func TestCorruptReplicaTakesPartInRecoveryButIsNotCopied(t *testing.T) {
 	require.Equal(t, b, r.Block)
 }
 
+// The first packet of an append has reached only the first DataNode, and another is the primary.
+func TestRecoveryDoesNotLeaveClosedBytesOnOneDataNode(t *testing.T) {
+	data := randomBytes(2000, 1)
+	_, nodes := startCluster(t, 3)
+	recoverOnLast := func(isCopyPossible bool, overdue int) (dfs.Block, int, error) {
+		b := writeBlock(t, newBlockWithUniqueID(), data[:1024], nodes)
+		req := newWriteRequest(b, datatransfer.StageSetupAppend, nodes[:1])
+		req.MinBytes, req.MaxBytes = b.Length, b.Length
+		p := openPipeline(t, req, nodes[:1])
+		p.off = b.Length
+		p.sendAndAwaitAck(data[1024:])
+
+		cmd := protocol.Command{
+			PoolID: testCluster.PoolID, Block: b, RecoveryID: b.GenStamp + 1, NewLength: -1, Overdue: overdue,
+		}
+		byUUID := map[string]control.DataNode{}
+		for _, n := range nodes {
+			cmd.Targets, byUUID[n.ID().UUID] = append(cmd.Targets, n.asCommandTarget()), n
+		}
+		if !isCopyPossible {
+			cmd.Targets[0].Node.XferPort = 1
+		}
+
+		clientFor := func(to *protocol.Target) control.DataNode { return byUUID[to.Node.UUID] }
+		commit := control.CommitSyncRequest{PoolID: testCluster.PoolID, NewStamp: cmd.RecoveryID}
+		err := nodes[2].recoverReplicas(t.Context(), cmd, clientFor, &commit, slog.New(slog.DiscardHandler))
+		return dfs.Block{ID: b.ID, GenStamp: cmd.RecoveryID, Length: commit.NewLength}, len(commit.Targets), err
+	}
+
+	b, copies, err := recoverOnLast(true, 0)
+	require.NoError(t, err)
+	require.Equal(t, 3, copies)
+	for _, n := range nodes {
+		requireBlockData(t, n, b, data)
+	}
+
+	_, _, err = recoverOnLast(false, 0)
+	require.ErrorContains(t, err, "would be the only one")
+
+	_, copies, err = recoverOnLast(false, len(nodes))
+	require.NoError(t, err)
+	require.Equal(t, 1, copies)
+}
+
 func TestCopyOnTruncateIsCommittedOnlyWithEnoughReplicas(t *testing.T) {
 	runOnVirtualTime(t, func(t *testing.T) {
 		nn, nodes := startCluster(t, 2)

@@ -40,6 +40,33 @@ func (dn *DataNode) serveTransferBlock(
 	return true, dn.sendResponse(conn, &datatransfer.Response{})
 }
 
+// requestTransfer makes the DataNode at addr copy its finalized replica of b to target.
+func (dn *DataNode) requestTransfer(ctx context.Context, addr string, b dfs.Block, target protocol.Target) error {
+	nc, err := dn.dial(ctx, addr, min(repairDialTimeout, dn.cfg.Timeouts.Dial))
+	if err != nil {
+		return err
+	}
+	defer dn.tasks.closeConn(nc)
+
+	stop := context.AfterFunc(ctx, func() { _ = nc.Close() }) // closing the connection aborts pending I/O
+	defer stop()
+	conn := datatransfer.NewConn(nc)
+	defer conn.ReleaseBuffer()
+
+	resp, err := conn.Call(&datatransfer.TransferRequest{
+		Block: datatransfer.BlockRef{
+			PoolID: dn.state.cluster.PoolID,
+			Block:  b,
+			Token:  dn.portSecurity.signBlockToken(b.ID, copyModes),
+		},
+		Targets: []protocol.Target{target},
+	})
+	if err != nil {
+		return err
+	}
+	return resp.Err()
+}
+
 // transferReplica copies the visible bytes of a replica to another DataNode. It verifies the data
 // before sending, because the target could not distinguish a corrupt replica from a network error.
 // An unfinished replica is copied only for its writer, clientName.
