@@ -157,7 +157,7 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 			Addr:    target.Node.TransferAddr(),
 		})
 	}
-	n.blocks.SetIncarnations(edit.Pipeline)
+	n.blocks.DescribeMembers(edit.Pipeline, n.ns.FeatureLevel())
 	return edit, targets, nil
 }
 

@@ -222,7 +222,8 @@ func (r *request) checkBlockLocationsKnown(path string, located *dfs.LocatedBloc
 		last, _ := n.ns.Block(located.Last.ID)
 		evidence := n.leases.collectEvidenceLocked(last)
 		awaitsReports := startup || r.now.Sub(n.active.activeSince()) < reportGracePeriod
-		unlocated = evidence.IsUnlocated() && (awaitsReports || !listsAllDataNodes(located.Last, evidence.Awaited))
+		readerWouldWait := listsAllDataNodes(located.Last, evidence.Awaited) && !evidence.MayDenyReplica
+		unlocated = evidence.IsUnlocated() && (awaitsReports || !readerWouldWait)
 		if unlocated && !awaitsReports {
 			return &dfs.Error{
 				Kind: dfs.Other,

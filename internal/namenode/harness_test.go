@@ -56,6 +56,8 @@ type fakeDataNode struct {
 	cluster *testCluster
 	id      dfs.DataNodeID
 	disk    dfs.StorageReport
+	// spares are further volumes. They have no space, so the NameNode chooses none of them.
+	spares []dfs.StorageReport
 	// commands holds the commands received in heartbeat responses.
 	commands []protocol.Command
 }
@@ -164,11 +166,15 @@ func (tc *testCluster) addDataNode() *fakeDataNode {
 	return d
 }
 
+func (d *fakeDataNode) storages() []dfs.StorageReport {
+	return append([]dfs.StorageReport{d.disk}, d.spares...)
+}
+
 func (d *fakeDataNode) register() {
 	d.callEachNameNode(func(n *NameNode) error {
 		_, err := n.Register(ctx, &control.RegisterRequest{
 			MaxLevel: feature.Latest, Data: control.DataSecurity{BlockTokens: n.cfg.Attrs.BlockTokens.Enable},
-			Node: d.id, Cluster: n.ClusterInfo(), Storages: []dfs.StorageReport{d.disk},
+			Node: d.id, Cluster: n.ClusterInfo(), Storages: d.storages(),
 			Incarnation: d.incarnation})
 		return err
 	})
@@ -177,7 +183,7 @@ func (d *fakeDataNode) register() {
 
 func (d *fakeDataNode) sendHeartbeat() {
 	d.callEachNameNode(func(n *NameNode) error {
-		reply, err := n.Heartbeat(ctx, &control.HeartbeatRequest{UUID: d.id.UUID, Storages: []dfs.StorageReport{d.disk}, SettledEpoch: alwaysSettled})
+		reply, err := n.Heartbeat(ctx, &control.HeartbeatRequest{UUID: d.id.UUID, Storages: d.storages(), SettledEpoch: alwaysSettled})
 		if err == nil {
 			d.commands = append(d.commands, reply.Commands...)
 		}

@@ -587,6 +587,10 @@ func (m *leaseManager) setAwaitedMembersLocked(
 		awaited = pipeline // see blockrecovery.Evidence.MayHideLongerReplica
 	}
 
+	for i := range awaited {
+		awaited[i].Volumes = "" // a CommitSync has no place for them
+	}
+
 	// The stale members may have responded after all.
 	edit.Unproven = len(pipeline) == 0 || len(awaited) > 0
 	edit.Awaited = awaited

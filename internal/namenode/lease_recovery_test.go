@@ -382,7 +382,7 @@ func TestFileIsReadableRightAfterAddBlock(t *testing.T) {
 	r := newTestCluster(t, 3)
 	r.createFile("root", "/f", "w")
 	pipeline := []blockrecovery.Member{{Node: r.nodes[0].id.UUID, Storage: r.nodes[0].disk.UUID}}
-	r.blocks.SetIncarnations(pipeline)
+	r.blocks.DescribeMembers(pipeline, r.FeatureLevel())
 	_, err := r.Propose(ctx, &op.AddBlock{File: r.stat("/f").ID, Holder: "w", Pipeline: pipeline})
 	require.NoError(t, err)
 	found, err := r.BlockLocations(asUser("root"), "/f", 0, dfs.MaxFileLength)

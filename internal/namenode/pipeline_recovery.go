@@ -20,7 +20,7 @@ func (r *request) resolveNewPipelineLocked(
 	if dfs.Is(err, dfs.UnregisteredDataNode) && r.now.Sub(n.active.activeSince()) < reportGracePeriod {
 		return nil, dfs.Errorf(dfs.Retriable, "%v yet with this NameNode, which has just become active", err)
 	}
-	n.blocks.SetIncarnations(pipeline)
+	n.blocks.DescribeMembers(pipeline, n.ns.FeatureLevel())
 	return pipeline, err
 }
 

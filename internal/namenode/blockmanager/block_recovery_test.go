@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 )
 
 func TestOpenBlockKeepsItsLocationUntilDataNodeReports(t *testing.T) {
@@ -194,7 +195,7 @@ func TestUnreportedMemberIsAWitnessWhileItKeepsItsIncarnation(t *testing.T) {
 	block, _ := w.allocateBlock(1)
 	block.Length = 0
 	b := LoggedBlock{Block: block, Pipeline: []blockrecovery.Member{{Node: n.reg.Node.UUID}}}
-	w.m.SetIncarnations(b.Pipeline)
+	w.m.DescribeMembers(b.Pipeline, feature.Latest)
 	w.startNode(n)
 	require.True(t, w.m.CollectRecoveryEvidence(b).HasWitness())
 	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: 5000, NewLength: -1}))

@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 )
 
 // LoggedBlock is what the edit log says about a file's last block, while that is incomplete.
@@ -30,6 +31,9 @@ type RecoveryEvidence struct {
 	Pipeline []blockrecovery.Member
 	// Awaited has the addresses of the absent and stale members, as far as they are known.
 	Awaited []string
+	// MayDenyReplica is set if an awaited member runs without one of its volumes. If that is not
+	// configured any more, the member tells a reader that it has no replica.
+	MayDenyReplica bool
 	// EmptyWitnesses has the UUIDs of the members that a reader should ask about a block that seems
 	// unwritten. Each of them alone can prove that the block is empty. It is nil for other blocks.
 	EmptyWitnesses []string
@@ -240,6 +244,7 @@ func (m *Manager) addMemberToEvidence(
 		hasLostNothing = newest.target && !newest.reported
 	}
 
+	lacksVolume := entry.storage == nil || (member.Volumes != "" && !n.volumeSet().Includes(member.Volumes))
 	replica := protocol.Replica{Block: evidence.Block, State: dfs.ReplicaRBW}
 	switch {
 	case newest.reported && newest.genStamp >= evidence.Block.GenStamp:
@@ -257,7 +262,8 @@ func (m *Manager) addMemberToEvidence(
 		entry.storage, entry.replica = newest.storage, &replica
 	case entry.storage != nil && hasLostNothing && !newest.missing: // its report may be on the way
 		entry.replica, entry.incarnation = &replica, member.Incarnation
-	case entry.storage == nil || n.failedVolumes > 0: // the replica may be on a volume that is gone
+	case lacksVolume || n.failedVolumes > 0: // the replica may be on a volume that is gone
+		evidence.MayDenyReplica = evidence.MayDenyReplica || lacksVolume
 		await(true)
 		return
 	case n.Reporting || n.Unsettled:
@@ -277,13 +283,30 @@ func (m *Manager) addMemberToEvidence(
 	evidence.members = append(evidence.members, entry)
 }
 
-// SetIncarnations sets the incarnation of each member of a pipeline whose DataNode is registered.
-func (m *Manager) SetIncarnations(pipeline []blockrecovery.Member) {
+// volumeSet returns the volumes that n has in service.
+func (n *node) volumeSet() (set blockrecovery.VolumeSet) {
+	for _, s := range n.storages {
+		set = set.With(s.Report.UUID)
+	}
+	return set
+}
+
+// DescribeMembers adds to the members of a pipeline what tells later whether they may have lost
+// their replicas, as far as the feature level can log it. It skips unregistered DataNodes.
+func (m *Manager) DescribeMembers(pipeline []blockrecovery.Member, level feature.Level) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for i, member := range pipeline {
-		if n := m.registry.nodes[member.Node]; n != nil {
-			pipeline[i].Incarnation = n.incarnation
+	for i := range pipeline {
+		member := &pipeline[i]
+		n := m.registry.nodes[member.Node]
+		if n == nil {
+			continue
+		}
+
+		member.Incarnation = n.incarnation
+		// An earlier member keeps its volumes, because its replica's may have left service since.
+		if member.Volumes == "" && len(n.storages) > 1 && level >= feature.MemberVolumes {
+			member.Volumes = n.volumeSet()
 		}
 	}
 }

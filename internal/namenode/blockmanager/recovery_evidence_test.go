@@ -9,6 +9,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 )
 
 // target returns a volume of a DataNode as a command's target.
@@ -128,7 +129,7 @@ func TestEvidenceAboutOneMember(t *testing.T) {
 		restart(w, n, nil)
 		b := w.allocateBlockOn(n)
 		b.Length = logged
-		w.m.SetIncarnations(b.Pipeline)
+		w.m.DescribeMembers(b.Pipeline, feature.Latest)
 		for _, step := range c.steps {
 			step(w, n, &b)
 		}

@@ -42,6 +42,7 @@ const (
 	goldenClosed    = "v2-closed-lengths"
 	goldenSealed    = "v3-sealed-blocks"
 	goldenInodeGaps = "v3-inode-gaps"
+	goldenVolumes   = "v4-member-volumes"
 )
 
 func goldenDirForOp(o op.Op) string {
@@ -50,6 +51,8 @@ func goldenDirForOp(o op.Op) string {
 		op.KindAppend: 2, op.KindTruncate: 2, op.KindAcceptLength: 2,
 	}
 	switch {
+	case op.RecordVersion(o) == 4:
+		return goldenVolumes
 	case op.RecordVersion(o) == versionWithMembers[o.Kind()]:
 		return goldenMembers
 	case op.RecordVersion(o) == 3 && o.Kind() == op.KindDirSnapshot:
@@ -167,7 +170,7 @@ func mustDecodeHex(t *testing.T, text string) []byte {
 func TestOpEncodingMatchesGolden(t *testing.T) {
 	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenSnapshots, goldenPoints,
 		goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall, goldenRecovery, goldenMembers,
-		goldenInodeGaps} {
+		goldenInodeGaps, goldenVolumes} {
 		t.Run(dir, func(t *testing.T) { checkOpsAgainstGolden(t, dir) })
 	}
 }
@@ -338,6 +341,14 @@ func TestGoldenImageWithClosedLength(t *testing.T) {
 	h.mustApply(&op.AddBlock{File: file, Holder: "w", Previous: last.Block, Pipeline: testPipeline})
 	open, _ = h.s.LookupOpenFile(file)
 	require.Zero(t, open.BindingLength)
+}
+
+func TestGoldenImageWithMemberVolumes(t *testing.T) {
+	h := newTestNamespace(t)
+	file := h.createOpenFile("/f", "w")
+	h.mustApply(&op.AddBlock{File: file, Holder: "w", Pipeline: testVolumes})
+	open, _ := checkGoldenImageLoads(t, goldenVolumes, h).LookupOpenFile(file)
+	require.EqualValues(t, testVolumes, open.Pipeline)
 }
 
 func TestGoldenImageWithInodeGap(t *testing.T) {

@@ -21,6 +21,11 @@ var testIncarnations = []blockrecovery.Member{
 	{Node: "uuid-3", Storage: "DS-3", Addr: "10.0.0.3:9866"},
 }
 
+var testVolumes = []blockrecovery.Member{
+	{Node: "uuid-1", Storage: "DS-1", Addr: "10.0.0.1:9866", Incarnation: 7, Volumes: blockrecovery.VolumeSet("").With("DS-1").With("DS-4")},
+	{Node: "uuid-3", Storage: "DS-3", Addr: "10.0.0.3:9866", Incarnation: 9},
+}
+
 // beginRecovery creates a file with one open block, and begins to recover it.
 func (tn *testNamespace) beginRecovery(path string) (dfs.Block, dfs.GenStamp) {
 	file := tn.createOpenFile(path, "w")

@@ -114,6 +114,8 @@ func sampleOps() []op.Op {
 		&op.BeginRecovery{Head: h, File: 5, OldHolder: "h"},
 		&op.CommitSync{Head: h, Block: b, GenStamp: 5, Length: 7, Close: true, Recovery: 5, Unproven: true},
 		&op.AcceptLength{Head: h, Block: b.ID},
+		&op.AddBlock{Head: h, File: 5, Holder: "h", Previous: b, Pipeline: testVolumes},
+		&op.UpdateBlocks{Head: h, File: 5, Holder: "h", Action: op.BlockPipeline, Old: 3, Block: b, Pipeline: testVolumes},
 		&op.AddBlock{Head: h, File: 5, Holder: "h", Previous: b, Pipeline: testIncarnations},
 		&op.UpdateBlocks{Head: h, File: 5, Holder: "h", Action: op.BlockPipeline, Old: 3, Block: b, Pipeline: testIncarnations},
 		&op.Append{Head: h, File: 5, Holder: "h", Machine: "m", Pipeline: testPipeline},

@@ -11,6 +11,10 @@ type Member struct {
 	// unknown. A DataNode draws a new one when it starts and when its volumes change, which are the
 	// only ways in which it loses a replica unawares.
 	Incarnation uint64
+	// Volumes is what the DataNode had in service when it became a member, unless that was a single
+	// volume. The replica may be on any of them: some clients do not pass Storage on, and a DataNode
+	// avoids a volume that is full or stalled.
+	Volumes VolumeSet
 }
 
 // Pipeline lists the members of a write pipeline, as the edit log has them.

@@ -63,6 +63,9 @@ const (
 	// earlier concat's source.
 	PassedClaims Level = 8
 
+	// MemberVolumes logs the volumes of each DataNode in a write pipeline.
+	MemberVolumes Level = 8
+
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 8
 )

@@ -198,6 +198,9 @@ func HashPipeline(hash uint64, members []blockrecovery.Member) uint64 {
 			hash = hash*MixA + HashString(text)
 		}
 		hash += m.Incarnation
+		if m.Volumes != "" { // the digests of stored images do not cover an empty set
+			hash = hash*MixA + HashString(string(m.Volumes))
+		}
 	}
 	return hash
 }

@@ -144,7 +144,7 @@ func ClonePipeline(members []blockrecovery.Member) []blockrecovery.Member {
 	}
 	pipeline := make([]blockrecovery.Member, len(members))
 	for i, m := range members {
-		for _, text := range []*string{&m.Node, &m.Storage, &m.Addr} {
+		for _, text := range []*string{&m.Node, &m.Storage, &m.Addr, (*string)(&m.Volumes)} {
 			*text = unique.Make(*text).Value()
 		}
 		pipeline[i] = m

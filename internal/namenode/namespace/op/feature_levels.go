@@ -8,9 +8,9 @@ import "redoubt/internal/protocol/feature"
 var recordLevels = [KindCount][]feature.Level{
 	KindMkdirs:        {feature.Base},
 	KindCreate:        {feature.Base, feature.Base, feature.Base},
-	KindAddBlock:      {feature.Base, feature.Base, feature.Base},
+	KindAddBlock:      {feature.Base, feature.Base, feature.Base, feature.MemberVolumes},
 	KindAbandonBlock:  {feature.Base},
-	KindUpdateBlocks:  {feature.Base, feature.Base, feature.Base},
+	KindUpdateBlocks:  {feature.Base, feature.Base, feature.Base, feature.MemberVolumes},
 	KindClose:         {feature.Base},
 	KindAppend:        {feature.Base, feature.Base},
 	KindDelete:        {feature.Base},

@@ -55,6 +55,8 @@ func (a *AcceptLength) encodeOrDecodeFields(c *Coder) {
 // choosePipelineVersion returns the record version that a pipeline needs.
 func choosePipelineVersion(p []blockrecovery.Member) uint8 {
 	switch {
+	case slices.ContainsFunc(p, func(m blockrecovery.Member) bool { return m.Volumes != "" }):
+		return volumesVersion
 	case slices.ContainsFunc(p, func(m blockrecovery.Member) bool { return m.Incarnation != 0 }):
 		return incarnationVersion
 	case len(p) > 0:
@@ -74,14 +76,31 @@ func EncodeOrDecodePipeline(c *Coder, members *[]blockrecovery.Member) {
 		if c.Decoding {
 			*members = append(*members, blockrecovery.Member{})
 		}
-		member := &(*members)[i]
-		hasIncarnation := c.EncodeOrDecodeLenWithOptional(3, member.Incarnation != 0)
-		c.String(&member.Node)
-		c.String(&member.Storage)
-		c.String(&member.Addr)
-		if hasIncarnation {
-			EncodeOrDecodeUint(c, &member.Incarnation)
-		}
+		encodeOrDecodeMember(c, &(*members)[i])
+	}
+}
+
+// encodeOrDecodeMember encodes or decodes a member as an array, which omits empty fields at its end.
+func encodeOrDecodeMember(c *Coder, member *blockrecovery.Member) {
+	const required, withIncarnation, withVolumes = 3, 4, 5
+	fields := required
+	if member.Volumes != "" {
+		fields = withVolumes
+	} else if member.Incarnation != 0 {
+		fields = withIncarnation
+	}
+	if fields = c.EncodeOrDecodeArrayLen(fields); fields < required || fields > withVolumes {
+		c.MarkInputInvalid()
+	}
+
+	c.String(&member.Node)
+	c.String(&member.Storage)
+	c.String(&member.Addr)
+	if fields >= withIncarnation {
+		EncodeOrDecodeUint(c, &member.Incarnation)
+	}
+	if fields == withVolumes {
+		c.String((*string)(&member.Volumes))
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 //   - pipelineVersion: AddBlock, UpdateBlocks, Append or Truncate with a Pipeline, which is an extra
 //     field.
 //   - incarnationVersion: AddBlock or UpdateBlocks with a Pipeline that has an incarnation.
+//   - volumesVersion: AddBlock or UpdateBlocks with a Pipeline that has volumes.
 //   - recoveryVersion: CommitSync with a Recovery, which adds that field and Unproven, or
 //     AcceptLength with a Recovery, which is an extra field.
 //   - awaitedVersion: CommitSync with a Recovery and with Awaited, which is a further field.
@@ -36,6 +37,7 @@ const (
 	digestVersion       = 2
 	pipelineVersion     = 2
 	incarnationVersion  = 3
+	volumesVersion      = 4
 	recoveryVersion     = 2
 	awaitedVersion      = 3
 	trashVersion        = 2

@@ -1,0 +1,87 @@
+package namenode
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
+	"redoubt/internal/wire/control"
+)
+
+// restartWithSpares restarts the NameNode, and the only DataNode with the given further volumes.
+// None of the volumes has a replica.
+func (tc *testCluster) restartWithSpares(ids ...string) {
+	d := tc.nodes[0]
+	d.spares = nil
+	for _, id := range ids {
+		d.spares = append(d.spares, dfs.StorageReport{UUID: id})
+	}
+
+	tc.restartAndVerifyState()
+	d.sendBlockReport()
+	for _, id := range ids {
+		_, err := tc.BlockReport(ctx, &control.BlockReportRequest{
+			UUID: d.id.UUID, PoolID: tc.ClusterInfo().PoolID, Storage: id, ReportID: reportID.Add(1), Parts: 1,
+		})
+		require.NoError(tc.t, err)
+	}
+	tc.advanceTime(time.Minute)
+}
+
+// beginWriteBesideSpare begins /f on a single DataNode, which also has the volume "spare".
+func (tc *testCluster) beginWriteBesideSpare() *dfs.LocatedBlock {
+	tc.nodes = tc.nodes[:1]
+	tc.restartWithSpares("spare")
+	req := newCreateRequest("/f", "w")
+	req.Replication = 1
+	_, err := tc.Create(ctx, asUser("root"), req)
+	require.NoError(tc.t, err)
+	lb := tc.addBlock("/f", "w", nil)
+	require.Equal(tc.t, tc.nodes[0].disk.UUID, lb.Locs[0].Storage)
+	return lb
+}
+
+// A DataNode may store a replica on another volume than the NameNode chose.
+func TestOpenBlockWaitsForEveryVolumeThatItsDataNodeHad(t *testing.T) {
+	for name, spares := range map[string][]string{"left out": nil, "replaced": {"new"}} {
+		t.Run(name, func(t *testing.T) {
+			runClusterTest(t, func(t *testing.T, r *testCluster) {
+				r.beginWriteBesideSpare()
+				r.restartWithSpares(spares...)
+
+				_, err := r.BlockLocations(asUser("root"), "/f", 0, dfs.MaxFileLength)
+				require.Error(t, err, "the file is not known to be empty")
+				require.False(t, r.recoverLease())
+				r.advanceTime(time.Hour)
+				require.False(t, r.recoverLease())
+				require.Zero(t, r.countCommands(protocol.CmdRecover))
+
+				closed, err := r.ForceLeaseRecovery(ctx, asUser("root"), "/f")
+				require.NoError(t, err)
+				require.True(t, closed)
+				r.restartAndVerifyState()
+			})
+		})
+	}
+}
+
+func TestOpenBlockIsRecoveredIfItsDataNodeLacksNoVolume(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.beginWriteBesideSpare()
+		r.restartWithSpares("new", "spare")
+		require.False(t, r.recoverLease())
+		require.NotZero(t, r.countCommands(protocol.CmdRecover))
+	})
+}
+
+func TestVolumesOfMembersAreNotLoggedBelowTheirFeatureLevel(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.beginWriteBesideSpare()
+		open, _ := r.ns.LookupOpenFile(r.stat("/f").ID)
+		require.Empty(t, open.Pipeline[0].Volumes)
+	}, func(c *Config) { c.MaxFeatureLevel = feature.MemberVolumes - 1 })
+}
