@@ -1147,6 +1147,26 @@ func TestRecoveryThatWaitsForAMemberLogsNoFurtherEdits(t *testing.T) {
 	})
 }
 
+func TestRecoveryGoesToAnotherMemberIfTheWitnessTakesNoCommand(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		witness := r.nodes[2]
+		r.nodes = r.nodes[:2]
+		for _, d := range r.nodes {
+			d.sendBlockReportInState(dfs.ReplicaRWR, lb.Block)
+		}
+		require.False(t, r.recoverLease())
+		require.Zero(t, r.countCommands(protocol.CmdRecover))
+
+		r.advanceTime(15 * time.Second) // the witness is not stale yet
+		primary, cmd := r.findRecoveryCommand(lb.ID)
+		require.NotNil(t, primary)
+		isWitness := func(target protocol.Target) bool { return target.Node.UUID == witness.id.UUID }
+		require.True(t, slices.ContainsFunc(cmd.Targets, isWitness))
+		require.Zero(t, cmd.Overdue)
+	})
+}
+
 func TestRecoveryBacksOffUnlessItsWitnessBecomesStale(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		lb := r.beginWrite(-1)

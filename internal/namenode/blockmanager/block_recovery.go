@@ -214,8 +214,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	switch {
 	case block.ID.IsStriped():
 		candidates = setRecoveryTargets(&cmd, m.prepareStripedRecovery(&cmd))
-		isOwn := func(member recoveryMember) bool { return !member.storage.node.IsHadoop }
-		candidates = preferMembers(candidates, isOwn)
+		candidates = preferMembers(candidates, runsRedoubt)
 	case rec.Source.ID != 0:
 		holders := storagesWithHealthyReplica(&m.replicas, rec.Source.ID)
 		if source := m.open[rec.Source.ID]; source != nil && !source.complete { // it stays committed
@@ -229,7 +228,14 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 			candidates = append(candidates, recoveryMember{storage: reconstructor})
 		}
 	default:
-		candidates = prepareReplicatedRecovery(&cmd, m.collectRecoveryEvidence(rec.Block))
+		evidence := m.collectRecoveryEvidence(rec.Block)
+		candidates = prepareReplicatedRecovery(&cmd, evidence)
+
+		// The best members may answer a primary, and yet accept no command. That happens to a
+		// DataNode whose full disks can't store the epoch of a new NameNode.
+		if open.isOfferPending && slices.ContainsFunc(evidence.members, runsRedoubt) {
+			candidates = preferMembers(evidence.members, runsRedoubt)
+		}
 
 		// A member may send heartbeats, and yet never answer.
 		if m.now.Sub(open.recoveryBegan) >= m.cfg.Liveness.Stale {
@@ -246,6 +252,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	m.withdrawRecoveryOffers(open, nil)
 	open.reconstructor = nil
 	open.recoveryAttempts++
+	open.isOfferPending = true
 
 	// The previous primary may be unable to reach the others.
 	isAlternative := func(member recoveryMember) bool {
@@ -343,7 +350,7 @@ func (m *Manager) withdrawRecoveryOffers(o *openBlock, primary *node) {
 			m.removePendingOperation(m.pending.find(protocol.CmdRecover, n, o.id))
 		}
 	}
-	o.candidates = nil
+	o.candidates, o.isOfferPending = nil, false
 	if primary != nil {
 		o.primary, o.candidates = primary, []*node{primary}
 	}
@@ -381,11 +388,10 @@ func prepareReplicatedRecovery(cmd *protocol.Command, evidence *RecoveryEvidence
 
 	// A Hadoop DataNode truncates to the shortest replica that it finds, and ignores the members
 	// that do not respond. If it must be the primary, it is told only of the best replicas.
-	isOwn := func(member recoveryMember) bool { return !member.storage.node.IsHadoop }
 	targets := evidence.members
-	if !slices.ContainsFunc(targets, isOwn) {
+	if !slices.ContainsFunc(targets, runsRedoubt) {
 		targets = best
-	} else if !slices.ContainsFunc(best, isOwn) {
+	} else if !slices.ContainsFunc(best, runsRedoubt) {
 		best = targets
 	}
 
@@ -397,12 +403,12 @@ func prepareReplicatedRecovery(cmd *protocol.Command, evidence *RecoveryEvidence
 	}
 
 	// A stale DataNode may only have lost touch with this NameNode, so it gets a last chance.
-	if decision.Unproven && slices.ContainsFunc(targets, isOwn) {
+	if decision.Unproven && slices.ContainsFunc(targets, runsRedoubt) {
 		cmd.Targets = append(cmd.Targets, storagesToTargets(evidence.stale)...)
 		cmd.Overdue = len(evidence.stale)
 		cmd.Members.Stale -= len(evidence.stale)
 	}
-	return preferMembers(best, isOwn)
+	return preferMembers(best, runsRedoubt)
 }
 
 // preferMembers returns the members that satisfy isPreferred, or all of them if none does.
@@ -412,6 +418,8 @@ func preferMembers(all []recoveryMember, isPreferred func(recoveryMember) bool) 
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(x recoveryMember) bool { return !isPreferred(x) })
 }
+
+func runsRedoubt(member recoveryMember) bool { return !member.storage.node.IsHadoop }
 
 func isOnHadoopDataNode(s *storage) bool { return s.node.IsHadoop }
 

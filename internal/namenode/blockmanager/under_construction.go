@@ -38,6 +38,8 @@ type openBlock struct {
 	recoveryID dfs.GenStamp
 	candidates []*node // the DataNodes that the recovery is offered to, until one takes it
 	primary    *node   // the DataNode that took the last recovery
+	// isOfferPending is set while no candidate has taken the latest recovery.
+	isOfferPending bool
 	// reconstructor is the candidate for a copy-on-truncate that has no replica of its source.
 	reconstructor    *node
 	recoveryAttempts int       // number of recoveries that this NameNode has offered
