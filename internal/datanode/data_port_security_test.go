@@ -14,11 +14,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/security/datasasl"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/netlimit"
+	"redoubt/vfs"
 )
 
 func TestValidateSecurityConfig(t *testing.T) {
@@ -120,6 +122,26 @@ func TestUnauthenticatedPeersAreRejected(t *testing.T) {
 		_, err = g.clientSASLHandshake(ctx, near, "10.0.0.9:1004")
 		assert.Error(t, err)
 	})
+}
+
+func TestDataNodeMayRequestATransferWithBlockTokens(t *testing.T) {
+	nn := startFakeNameNode(t, "127.0.0.1:0")
+	nn.updateStateAndWakeWaiters(func() { nn.blockKeys = newBlockKeys() })
+	start := func() *testDataNode {
+		cfg := newTestDataNodeConfig(vfs.NewMem(), nn.addr)
+		cfg.Data = SecurityConfig{Tokens: true, Transfer: datasasl.Config{Levels: dfs.ProtectPrivacy}}
+		return startTestDataNode(t, cfg)
+	}
+	source, primary := start(), start()
+	replica, err := source.state.store.WriteReplica(
+		blockstore.CreateOptions{Block: newBlockWithUniqueID()}, randomBytes(1000, 1), nil)
+	require.NoError(t, err)
+
+	from := source.ID()
+	require.NoError(t, primary.requestTransfer(t.Context(), transferAddr(&from), replica.Block, primary.asCommandTarget()))
+	copied, err := primary.state.store.Lookup(replica.Block.ID)
+	require.NoError(t, err)
+	require.Equal(t, replica.Block, copied.Block)
 }
 
 // A token for one internal block, or for another group, must not grant access to the DataNode's

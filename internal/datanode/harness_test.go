@@ -25,6 +25,7 @@ import (
 	"redoubt/internal/datanode/reconstruct"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
+	"redoubt/internal/security/token"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
@@ -106,6 +107,7 @@ type fakeNameNode struct {
 	names                 *fakeNameDir // nil unless the test is about copies of the namespace
 	nameCopyCommand       protocol.NameCopyCommand
 	quarantineNeed        dfs.ReplicaNeed
+	blockKeys             *token.BlockKeys // nil without block tokens
 
 	epoch      uint64
 	txID       dfs.TxID
@@ -190,6 +192,7 @@ func (nn *fakeNameNode) Handshake(context.Context, *control.HandshakeRequest) (*
 	reply := &control.HandshakeReply{
 		Cluster: nn.cluster, HeartbeatMS: 20, ReportMS: 3_600_000,
 		MaxLevel: cmp.Or(nn.level, feature.Latest),
+		Data:     control.DataSecurity{BlockTokens: nn.blockKeys != nil},
 	}
 	if !nn.standby {
 		reply.Epoch = nn.epoch
@@ -204,13 +207,15 @@ func (nn *fakeNameNode) Register(_ context.Context, q *control.RegisterRequest) 
 	if err != nil {
 		return nil, err
 	}
+	reply := &control.RegisterReply{Node: q.Node, Location: "/default-rack"}
 	nn.updateStateAndWakeWaiters(func() {
+		reply.Keys = nn.blockKeys
 		nn.nodes[q.Node.UUID] = q.Node
 		nn.registered[q.Node.UUID]++
 		nn.processes[q.Node.UUID] = q.Process
 		nn.lastRegistration = *q
 	})
-	return &control.RegisterReply{Node: q.Node, Location: "/default-rack"}, nil
+	return reply, nil
 }
 
 func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest) (*control.HeartbeatReply, error) {
