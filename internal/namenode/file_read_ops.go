@@ -678,7 +678,12 @@ func describeAwaitedMembers(evidence *blockmanager.RecoveryEvidence) string {
 	if len(evidence.Awaited) == 0 {
 		return "the block reports of all DataNodes"
 	}
-	return strings.Join(evidence.Awaited, ", ")
+
+	text := strings.Join(evidence.Awaited, ", ")
+	if evidence.MayDenyReplica { // its DataNode is live, so the address alone would be puzzling
+		text += " (a data directory is missing)"
+	}
+	return text
 }
 
 // ReportBadBlocks schedules verification of replicas that a client found corrupt. It ignores blocks

@@ -9,7 +9,6 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
-	"redoubt/internal/wire/control"
 )
 
 // restartWithSpares restarts the NameNode, and the only DataNode with the given further volumes.
@@ -24,12 +23,16 @@ func (tc *testCluster) restartWithSpares(ids ...string) {
 	tc.restartAndVerifyState()
 	d.sendBlockReport()
 	for _, id := range ids {
-		_, err := tc.BlockReport(ctx, &control.BlockReportRequest{
-			UUID: d.id.UUID, PoolID: tc.ClusterInfo().PoolID, Storage: id, ReportID: reportID.Add(1), Parts: 1,
-		})
-		require.NoError(tc.t, err)
+		tc.reportSpare(id)
 	}
 	tc.advanceTime(time.Minute)
+}
+
+// reportSpare sends the block report of a further volume, whose replicas have been through a crash.
+func (tc *testCluster) reportSpare(id string, blocks ...dfs.Block) {
+	spare := *tc.nodes[0]
+	spare.disk.UUID = id
+	spare.sendBlockReportInState(dfs.ReplicaRWR, blocks...)
 }
 
 // beginWriteBesideSpare begins /f on a single DataNode, which also has the volume "spare".
@@ -54,7 +57,7 @@ func TestOpenBlockWaitsForEveryVolumeThatItsDataNodeHad(t *testing.T) {
 				r.restartWithSpares(spares...)
 
 				_, err := r.BlockLocations(asUser("root"), "/f", 0, dfs.MaxFileLength)
-				require.Error(t, err, "the file is not known to be empty")
+				require.ErrorContains(t, err, "a data directory is missing")
 				require.False(t, r.recoverLease())
 				r.advanceTime(time.Hour)
 				require.False(t, r.recoverLease())
@@ -78,10 +81,29 @@ func TestOpenBlockIsRecoveredIfItsDataNodeLacksNoVolume(t *testing.T) {
 	})
 }
 
-func TestVolumesOfMembersAreNotLoggedBelowTheirFeatureLevel(t *testing.T) {
+func TestOpenBlockWithoutLoggedVolumesWaitsForTheVolumeThatReportedIt(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
-		r.beginWriteBesideSpare()
+		lb := r.beginWriteBesideSpare()
 		open, _ := r.ns.LookupOpenFile(r.stat("/f").ID)
 		require.Empty(t, open.Pipeline[0].Volumes)
+
+		d := r.nodes[0]
+		r.reportSpare("spare", lb.Block)
+		d.spares = nil
+		d.register()
+		d.sendBlockReport()
+		r.advanceTime(time.Minute)
+		_, err := r.BlockLocations(asUser("root"), "/f", 0, dfs.MaxFileLength)
+		require.ErrorContains(t, err, "a data directory is missing")
+		require.False(t, r.recoverLease())
+		r.advanceTime(time.Hour)
+		require.Zero(t, r.countCommands(protocol.CmdRecover))
+
+		d.spares = []dfs.StorageReport{{UUID: "spare"}}
+		d.register()
+		d.sendBlockReport()
+		r.reportSpare("spare", lb.Block)
+		require.False(t, r.recoverLease())
+		require.NotZero(t, r.countCommands(protocol.CmdRecover))
 	}, func(c *Config) { c.MaxFeatureLevel = feature.MemberVolumes - 1 })
 }

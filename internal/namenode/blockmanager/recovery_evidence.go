@@ -244,7 +244,7 @@ func (m *Manager) addMemberToEvidence(
 		hasLostNothing = newest.target && !newest.reported
 	}
 
-	lacksVolume := entry.storage == nil || (member.Volumes != "" && !n.volumeSet().Includes(member.Volumes))
+	lacksVolume := entry.storage == nil || n.lacksVolumeOfReplica(open, member, evidence.Block.GenStamp)
 	replica := protocol.Replica{Block: evidence.Block, State: dfs.ReplicaRBW}
 	switch {
 	case newest.reported && newest.genStamp >= evidence.Block.GenStamp:
@@ -281,6 +281,20 @@ func (m *Manager) addMemberToEvidence(
 		}
 	}
 	evidence.members = append(evidence.members, entry)
+}
+
+// lacksVolumeOfReplica reports whether n, which is a member of an open block's pipeline, runs
+// without a volume that has or may have its replica.
+func (n *node) lacksVolumeOfReplica(open *openBlock, member blockrecovery.Member, stamp dfs.GenStamp) bool {
+	if member.Volumes != "" {
+		return !n.volumeSet().Includes(member.Volumes)
+	}
+
+	// Without logged volumes, only a report to this NameNode tells where the replica is.
+	return slices.ContainsFunc(open.replicas, func(r openReplica) bool {
+		return r.storage.node == n && r.reported && r.genStamp >= stamp &&
+			n.storageByUUID(r.storage.Report.UUID) == nil
+	})
 }
 
 // volumeSet returns the volumes that n has in service.
