@@ -156,6 +156,23 @@ func TestOnlyAnOperatorGivesUpALongerReplica(t *testing.T) {
 	})
 }
 
+// The report of the quarantine may come much later, for example after a failover.
+func TestLongerReplicaOutlastsTheCopyThatDisplacedIt(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		absent, b := r.closeWithoutLastDataNode()
+		recovered, _ := r.ns.Block(b.ID)
+		b.Length++
+		r.rejoin(absent, b)
+		absent.sendIncrementalReport(protocol.EventReceived, recovered.Block)
+		absent.sendIncrementalReport(protocol.EventDeleted, recovered.Block)
+		require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
+
+		require.NotZero(t, r.countCommands(protocol.CmdReport))
+		absent.sendBlockReport()
+		require.Empty(t, r.findUnprovenRemedy())
+	})
+}
+
 // A member reports a longer replica while the block is open, and then misses the recovery.
 func TestRecoveryAfterUpgradeRollbackKeepsAReportedLongerReplica(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {

@@ -579,7 +579,11 @@ func (m *Manager) forgetDuplicateReplicasOnNode(s *storage, id dfs.BlockID) {
 // older generation stamp than the known replica's.
 func (m *Manager) processDeletedReplica(s *storage, b dfs.Block) {
 	m.foreign.remove(s, b.ID)
-	m.longer.remove(s, b.ID)
+	// The deleted replica may be one that had displaced a longer replica into the quarantine. Only a
+	// full block report, which includes the quarantine, tells whether that is gone too.
+	if _, ok := m.longer.byStorage[s][b.ID]; ok {
+		s.node.requestFullReport()
+	}
 	m.removePendingOperation(m.pending.find(protocol.CmdVerify, s.node, b.ID))
 
 	record := m.replicas.lookupRecord(b.ID)

@@ -31,6 +31,7 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 		return false
 	}
 	if m.src.IsLongerReplica(b) {
+		m.longer.remove(s, b.ID) // a repeated report needs no full one to confirm it
 		m.processDeletedReplica(s, dfs.Block{ID: b.ID})
 		m.longer.add(s, b, state)
 		return true
