@@ -48,6 +48,10 @@ func (dn *DataNode) InitRecovery(
 	if req.Block.ID.IsStriped() && errors.Is(err, blockstore.ErrVolumeNotLoaded) {
 		err = dfs.Errorf(dfs.ReplicaNotFound, "no replica in service: %v", err)
 	}
+	// The replica's volume may have been left out, which only the NameNode can tell.
+	if !req.Block.ID.IsStriped() && dfs.Is(err, dfs.ReplicaNotFound) && !dn.hasReported() {
+		err = fmt.Errorf("this DataNode has not reported its volumes yet: %w", blockstore.ErrReplicaUnknown)
+	}
 	if err != nil {
 		return nil, err
 	}

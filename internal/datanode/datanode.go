@@ -100,6 +100,16 @@ func (dn *DataNode) Opened() <-chan struct{} { return dn.state.opened }
 // Ready returns a channel that is closed once a NameNode has accepted a full block report.
 func (dn *DataNode) Ready() <-chan struct{} { return dn.ready }
 
+// hasReported reports whether the channel of Ready is closed.
+func (dn *DataNode) hasReported() bool {
+	select {
+	case <-dn.ready:
+		return true
+	default:
+		return false
+	}
+}
+
 // Done returns a channel that is closed when the DataNode stops. Call Close even after a failure.
 func (dn *DataNode) Done() <-chan struct{} { return dn.ctx.Done() }
 

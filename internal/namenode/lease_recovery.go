@@ -432,6 +432,7 @@ func (m *leaseManager) scheduleBlockRecoveryLocked(
 		StartTime:     now,
 		TruncateBytes: truncateBytes,
 		Unproven:      unproven,
+		Incarnations:  m.blocks.CollectRecoveryEvidence(recovery.Block).Incarnations,
 	}
 	if source, copied := m.ns.TruncateSourceBlock(file); copied {
 		recovery.Source = source.Block
@@ -525,6 +526,14 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 	m.nsMu.RLock()
 	evidence := m.collectEvidenceLocked(stored)
 	m.nsMu.RUnlock()
+
+	// A member that has restarted without the replica's volume tells the primary that it has none. The
+	// next recovery knows whether to wait for that member.
+	mayRestOnDenial := stored.EC == nil && (req.Unproven || len(req.Targets) == 0)
+	if mayRestOnDenial && evidence.Incarnations != scheduled.Incarnations {
+		return dfs.Errorf(dfs.Other,
+			"the recovery of %s must be repeated, because a DataNode has restarted meanwhile", req.Block)
+	}
 
 	stored.Length = evidence.Block.Length // the binding length, without the writer's hints
 	losesBindingBytes := req.NewLength < stored.Length || (req.Delete && stored.Length > 0)

@@ -9,6 +9,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
+	"redoubt/internal/wire/control"
 )
 
 // restartWithSpares restarts the NameNode, and the only DataNode with the given further volumes.
@@ -106,4 +107,34 @@ func TestOpenBlockWithoutLoggedVolumesWaitsForTheVolumeThatReportedIt(t *testing
 		require.False(t, r.recoverLease())
 		require.NotZero(t, r.countCommands(protocol.CmdRecover))
 	}, func(c *Config) { c.MaxFeatureLevel = feature.MemberVolumes - 1 })
+}
+
+func TestRecoveryIsRepeatedIfAMemberRestartsAndDeniesItsReplica(t *testing.T) {
+	for name, setResult := range map[string]func(*control.CommitSyncRequest){
+		"the other replicas are corrupt": func(req *control.CommitSyncRequest) { req.Targets = nil },
+		"the length is unproven":         func(req *control.CommitSyncRequest) { req.Unproven = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runClusterTest(t, func(t *testing.T, r *testCluster) {
+				lb := r.beginWrite(-1)
+				commit := func() error {
+					_, cmd := r.findRecoveryCommand(lb.ID)
+					req := r.newCommitRequest(cmd, 100)
+					setResult(req)
+					return r.CommitBlockSync(ctx, req)
+				}
+
+				require.False(t, r.recoverLease())
+				r.nodes[2].disk.UUID = "new"
+				r.nodes[2].register()
+				r.nodes[2].sendBlockReport()
+				require.ErrorContains(t, commit(), "must be repeated")
+
+				r.advanceTime(15 * time.Second)
+				_, cmd := r.findRecoveryCommand(lb.ID)
+				require.Equal(t, 1, cmd.Members.Stale)
+				require.NoError(t, commit())
+			})
+		})
+	}
 }

@@ -34,6 +34,8 @@ type RecoveryEvidence struct {
 	// MayDenyReplica is set if an awaited member runs without one of its volumes. If that is not
 	// configured any more, the member tells a reader that it has no replica.
 	MayDenyReplica bool
+	// Incarnations changes whenever a member restarts, or its volumes change.
+	Incarnations uint64
 	// EmptyWitnesses has the UUIDs of the members that a reader should ask about a block that seems
 	// unwritten. Each of them alone can prove that the block is empty. It is nil for other blocks.
 	EmptyWitnesses []string
@@ -213,6 +215,9 @@ func (m *Manager) addMemberToEvidence(
 	}
 
 	n := m.registry.nodes[member.Node]
+	if n != nil {
+		evidence.Incarnations += n.incarnation
+	}
 	entry := recoveryMember{storage: m.registry.lookupStorage(member.Node, member.Storage)}
 	if n == nil || m.isStale(n) {
 		if entry.storage != nil && n.Alive {

@@ -27,6 +27,8 @@ type Recovery struct {
 	// Unproven is set if the block reports could not prove the block's length. A Hadoop DataNode
 	// does not say so in its result.
 	Unproven bool
+	// Incarnations stands for the incarnations that the members had when the recovery was scheduled.
+	Incarnations uint64
 	// backoff is the delay before the NameNode automatically retries this recovery. It doubles each
 	// time, because every attempt writes to the edit log and the failure may persist.
 	backoff time.Duration
