@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
+	"redoubt/vfs"
 )
 
 // fakeRecoveryPeer is a DataNode with fixed responses to the calls of a block recovery.
@@ -438,6 +440,34 @@ func TestCorruptReplicaTakesPartInRecoveryButIsNotCopied(t *testing.T) {
 	r, err := n.InitRecovery(t.Context(), &control.InitRecoveryRequest{PoolID: testCluster.PoolID, Block: b, RecoveryID: b.GenStamp + 1})
 	require.NoError(t, err)
 	require.Equal(t, b, r.Block)
+}
+
+// Until then, the NameNode cannot know that the DataNode lacks a volume.
+func TestDataNodeDeniesNoReplicaInRecoveryBeforeItHasReported(t *testing.T) {
+	nn := startFakeNameNode(t, "127.0.0.1:0")
+	reporting, mayFinish := make(chan struct{}), make(chan struct{})
+	hold := sync.OnceFunc(func() {
+		close(reporting)
+		<-mayFinish
+	})
+	nn.updateStateAndWakeWaiters(func() { nn.onReport = hold })
+
+	cfg := newTestDataNodeConfig(vfs.NewMem(), nn.addr)
+	cfg.Address = dfs.DataNodeID{IP: "127.0.0.1", XferPort: 1, IPCPort: 2}
+	dn, err := Start(t.Context(), cfg)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = dn.Close() })
+	b := newBlockWithUniqueID()
+	req := &control.InitRecoveryRequest{PoolID: testCluster.PoolID, Block: b, RecoveryID: b.GenStamp + 1}
+
+	<-reporting
+	_, err = dn.InitRecovery(t.Context(), req)
+	close(mayFinish)
+	require.ErrorIs(t, err, blockstore.ErrReplicaUnknown)
+
+	<-dn.Ready()
+	_, err = dn.InitRecovery(t.Context(), req)
+	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(err))
 }
 
 // The first packet of an append has reached only the first DataNode, and another is the primary.
