@@ -286,6 +286,10 @@ func toSnapshotMeta(position journal.RaftPosition, size int64) *raft.SnapshotMet
 	return meta
 }
 
+// missingImagePause paces the attempts to send an fsimage that cannot be opened. During a leadership
+// transfer, raft repeats them without any delay.
+const missingImagePause = 10 * time.Millisecond
+
 // List returns the newest snapshot. While raft is starting, it reports the recovered state as the
 // snapshot, so that no entry is applied twice.
 func (s snapshotStore) List() ([]*raft.SnapshotMeta, error) {
@@ -298,6 +302,7 @@ func (s snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 
 	meta, image, err := s.Open("")
 	if err != nil {
+		time.Sleep(missingImagePause)
 		return nil, err
 	}
 	return []*raft.SnapshotMeta{meta}, image.Close()
