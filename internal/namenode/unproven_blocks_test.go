@@ -201,6 +201,37 @@ func TestRecoveryAfterUpgradeRollbackKeepsAReportedLongerReplica(t *testing.T) {
 }
 
 // An upgraded cluster may have records from feature level 3, which omit whom a length waits for.
+// A recovery that the rollback has discarded had the replica displaced.
+func TestRecoveryAfterUpgradeRollbackShowsAQuarantinedLongerReplicaAtOnce(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		b := r.beginWrite(-1).Block
+		for _, action := range []uint8{op.UpgradePrepare, op.UpgradeRollback} {
+			_, err := r.Propose(ctx, &op.Upgrade{Head: op.Head{Time: r.NowMillis()}, Action: action})
+			require.NoError(t, err)
+		}
+		r.restart()
+		for i, d := range r.nodes {
+			d.sendBlockReportInState(dfs.ReplicaRBW, b)
+			displaced := dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: 99 + int64(i)}
+			_, err := r.ReportQuarantine(ctx, &control.QuarantineRequest{
+				UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID,
+				Replicas: []dfs.QuarantinedReplica{{Block: displaced, Storage: d.disk.UUID}},
+			})
+			require.NoError(t, err)
+		}
+		r.advanceTime(3 * time.Second)
+
+		r.recoverLease()
+		_, cmd := r.findRecoveryCommand(b.ID)
+		require.NoError(t, r.commitBlockRecovery(cmd, 100))
+		unproven, err := r.ListUnprovenBlocks(asUser("root"), "/f")
+		require.NoError(t, err)
+		require.Len(t, unproven, 1)
+		require.Len(t, unproven[0].Longer, 1)
+		require.EqualValues(t, 101, unproven[0].Longer[0].Length)
+	})
+}
+
 func TestOperatorAcceptsLengthWhoseMembersAreUnknown(t *testing.T) {
 	omitMembers := func(ctx context.Context, o op.Op, commit CommitFunc) (any, error) {
 		if recovery, ok := o.(*op.CommitSync); ok {

@@ -142,7 +142,7 @@ func (m *Manager) releaseLongerReplicas() {
 	}
 
 	for id := range m.quarantined.byBlock {
-		m.quarantined.removeMatching(id, func(r longerReplica) bool { return !m.src.IsLongerReplica(r.Block) })
+		m.quarantined.removeMatching(id, func(r longerReplica) bool { return !m.mayBecomeLongerReplica(r.Block) })
 	}
 }
 
@@ -153,7 +153,8 @@ func (m *Manager) LocateLongerReplicas(id dfs.BlockID) (list []dfs.LocatedBlock)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 
-	replicas := slices.Clone(m.quarantined.byBlock[id])
+	isNotLonger := func(r longerReplica) bool { return !m.src.IsLongerReplica(r.Block) }
+	replicas := slices.DeleteFunc(slices.Clone(m.quarantined.byBlock[id]), isNotLonger)
 	for _, s := range m.longer.storagesWithBlock(id) {
 		replicas = append(replicas, longerReplica{m.longer.byStorage[s][id].Block, s})
 	}

@@ -10,7 +10,8 @@ import (
 
 // A DataNode quarantines a replica that another one displaces, and reports it until it learns that
 // the replica is not needed. So a copy may go to any DataNode, whatever its disks hold, and the
-// NameNode remembers only the quarantined replicas that are longer.
+// NameNode remembers only the quarantined replicas that are longer, or that the recovery of an open
+// block may yet make so.
 
 // quarantinedReplicas holds the longer replicas that are quarantined. A storage can have several of
 // one block, with different generation stamps. The zero value is empty.
@@ -68,11 +69,16 @@ func (m *Manager) ProcessQuarantineReport(
 		})
 
 		needs[i] = m.evaluateQuarantinedReplica(n, b)
-		if needs[i] == dfs.NeedLonger {
+		if m.mayBecomeLongerReplica(b) {
 			m.quarantined.add(longerReplica{b, s})
 		}
 	}
 	return needs, nil
+}
+
+// mayBecomeLongerReplica reports whether b is a longer replica, or its block has no final length yet.
+func (m *Manager) mayBecomeLongerReplica(b dfs.Block) bool {
+	return m.src.IsLongerReplica(b) || m.isBlockIncomplete(b.ID)
 }
 
 // evaluateQuarantinedReplica returns what a quarantined replica of n is needed for. It has the
