@@ -79,7 +79,7 @@ func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 	b.Length = int64(len(ack.Data)) - b.offset
 	in.withLock(func() {
 		for _, n := range in.c.DataNodes {
-			if n.hasArray && openedDataNode(n) != nil && !in.isUnknownToDataNode(n, b.Block) {
+			if in.mayBufferBytesLocked(n, b.Block) {
 				b.holders = append(b.holders, n)
 			}
 			b.mayBeDamaged = b.mayBeDamaged || in.nodeStateLocked(n).damaged
@@ -107,6 +107,18 @@ func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 			in.waiveDestroyedBytesLocked(b)
 		}
 	})
+}
+
+// mayBufferBytesLocked reports whether n has an array that may hold the flushed bytes of b in memory.
+func (in *Inspector) mayBufferBytesLocked(n *Node, b dfs.Block) bool {
+	if !n.hasArray || openedDataNode(n) == nil || in.isUnknownToDataNode(n, b) {
+		return false
+	}
+
+	// An append durably reopens the replicas that it reaches. Some clients leave others out, which
+	// keep the block's generation stamp.
+	wasLeftOut := func(r diskReplica) bool { return r.finalized && !r.corrupt && int64(len(r.data)) < b.Length }
+	return !slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), wasLeftOut)
 }
 
 // CheckAckedReplicas checks that the bytes of a flush, sync or close are on every DataNode that the
