@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"redoubt/blockstore"
@@ -224,11 +225,6 @@ func (s *session) sendParityResult(ctx context.Context, result *protocol.Reconst
 // sendFullBlockReport reports all replicas on all healthy volumes. head has the fields that
 // describe the DataNode and its session.
 func (s *session) sendFullBlockReport(ctx context.Context, head control.BlockReportRequest) error {
-	// Once it has the full report, the NameNode expects no further longer replica.
-	if _, err := s.reportQuarantinedReplicas(ctx, s.dn.state.store.QuarantinedReplicas()); err != nil {
-		return err
-	}
-
 	head.ReportID = rand.Uint64()
 	volumes, _ := s.dn.checkVolumes() // a failed volume is skipped, and reported once it recovers
 	for _, volume := range volumes {
@@ -246,7 +242,15 @@ func (s *session) sendFullBlockReport(ctx context.Context, head control.BlockRep
 // sendVolumeBlockReport reports all replicas of one volume, in several parts if there are many. The
 // NameNode removes unreported replicas only after the last part.
 func (s *session) sendVolumeBlockReport(ctx context.Context, head control.BlockReportRequest) error {
+	// Once it has the report, the NameNode expects no further longer replica. The quarantine is listed
+	// second, so that a replica that a copy displaces meanwhile is in at least one of the lists.
 	replicas := s.dn.state.store.Replicas(head.Storage)
+	isElsewhere := func(r dfs.QuarantinedReplica) bool { return r.Storage != head.Storage }
+	quarantined := slices.DeleteFunc(s.dn.state.store.QuarantinedReplicas(), isElsewhere)
+	if _, err := s.reportQuarantinedReplicas(ctx, quarantined); err != nil {
+		return err
+	}
+
 	partSize := int(s.dn.reportPartSize.Load())
 	parts := max(1, (len(replicas)+partSize-1)/partSize)
 

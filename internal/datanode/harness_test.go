@@ -107,7 +107,8 @@ type fakeNameNode struct {
 	names                 *fakeNameDir // nil unless the test is about copies of the namespace
 	nameCopyCommand       protocol.NameCopyCommand
 	quarantineNeed        dfs.ReplicaNeed
-	blockKeys             *token.BlockKeys // nil without block tokens
+	quarantined           []dfs.QuarantinedReplica // all that have been reported
+	blockKeys             *token.BlockKeys         // nil without block tokens
 
 	epoch      uint64
 	txID       dfs.TxID
@@ -322,6 +323,7 @@ func (nn *fakeNameNode) ReportShutdown(context.Context, *control.ShutdownReport)
 func (nn *fakeNameNode) ReportQuarantine(_ context.Context, q *control.QuarantineRequest) (*control.QuarantineReply, error) {
 	nn.mu.Lock()
 	defer nn.mu.Unlock()
+	nn.quarantined = append(nn.quarantined, q.Replicas...)
 	needs := slices.Repeat([]dfs.ReplicaNeed{nn.quarantineNeed}, len(q.Replicas))
 	return &control.QuarantineReply{Epoch: nn.epoch, Needs: needs}, nil
 }

@@ -8,11 +8,13 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/blockstore"
@@ -497,6 +499,33 @@ func sendQueuedReports(t *testing.T, s *session) {
 		more, err = s.sendNextReport(t.Context(), time.NewTimer(time.Hour))
 		require.NoError(t, err)
 	}
+}
+
+func TestFullReportOmitsNoReplicaThatIsDisplacedMeanwhile(t *testing.T) {
+	n := startDataNodeWithStandby(t, newMemFS())
+	store := n.state.store
+	old := newBlockWithUniqueID()
+	w, err := store.Create(blockstore.CreateOptions{Block: old, Storage: store.Volumes()[1].Storage})
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+
+	// The copy arrives while the first volume is being reported.
+	nn, s := newManualSession(t, n, 5)
+	nn.updateStateAndWakeWaiters(func() {
+		nn.onReport = sync.OnceFunc(func() {
+			newer := dfs.Block{ID: old.ID, GenStamp: old.GenStamp + 1}
+			_, err := store.WriteReplica(blockstore.CreateOptions{Block: newer, Temporary: true}, randomBytes(10, 1), nil)
+			assert.NoError(t, err)
+		})
+	})
+	require.NoError(t, s.register(t.Context()))
+	sendQueuedReports(t, s)
+
+	nn.updateStateAndWakeWaiters(func() {
+		if assert.Len(t, nn.quarantined, 1) {
+			assert.Equal(t, old.GenStamp, nn.quarantined[0].Block.GenStamp)
+		}
+	})
 }
 
 func TestReportsAreRepeatedInOrderAfterFailures(t *testing.T) {
