@@ -63,6 +63,8 @@ func (b *blockWriter) canBypassMember(ctx context.Context, suspected suspicion) 
 		return true
 	case isEmpty || b.reservation != nil:
 		return b.hasSpare(ctx) // the block is allocated again, with the same exclusions
+	case b.settings.imitates.RecoversLikeHadoop() && !b.settings.wantsMoreNodesThan(responsive):
+		return false // it would take no substitute, but the NameNode would count an offer as tried
 	}
 
 	// Like the recovery, move on from a substitute that is unusable. The time suffices to get past
