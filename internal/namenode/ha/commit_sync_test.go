@@ -154,6 +154,22 @@ func TestLeaderWithFailedDiskIsReplaced(t *testing.T) {
 	})
 }
 
+// A NameNode closes its node only after a running activation has ended, which may await a future.
+func TestFailedDiskEndsAbandonedFuturesBeforeClose(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		leader := g.peers[0]
+		leader.faults.SetHook(faultfs.FailAt(0, true))
+		_, _, err := leader.node.Propose(background, []byte("now"))
+		require.Error(t, err)
+
+		select {
+		case <-leader.node.RaftDone():
+		case <-time.After(time.Minute):
+			t.Fatal("the futures would stay pending")
+		}
+	})
+}
+
 func newNoop(index, term uint64) journal.Entry {
 	return journal.Entry{Entry: editlog.Entry{Index: index, Term: term, Kind: journal.KindNoop}}
 }

@@ -52,6 +52,9 @@ func OpenLogStore(log *journal.ReplicatedLog) (raft.LogStore, raft.SnapshotStore
 // Raft returns the node's Raft instance.
 func (n *Node) Raft() *raft.Raft { return n.raft.Load() }
 
+// RaftDone returns the channel that fails the futures which raft has abandoned.
+func (n *Node) RaftDone() <-chan struct{} { return n.raftDone }
+
 // OtherVoters returns the peers that can confirm the reads of this node, which must be the leader.
 func (n *Node) OtherVoters() []raft.ServerID {
 	l := n.leader.Load()

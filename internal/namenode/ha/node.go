@@ -56,7 +56,6 @@ type Node struct {
 // shutdownState tracks the two steps of stopping a node: disconnecting, then freeing resources.
 type shutdownState struct {
 	disconnect, close sync.Once
-	raft              raft.Future // completes when raft has shut down
 	err               error
 }
 
@@ -100,7 +99,6 @@ func Open(ctx context.Context, journalOpts journal.Options, opt Options) (*Node,
 	}
 	if err := n.start(ctx); err != nil {
 		n.disconnectFromPeers()
-		close(n.raftDone)
 		if n.streams != nil {
 			n.streams.close()
 		}
@@ -243,9 +241,19 @@ func (n *Node) disconnectFromPeers() {
 		if s := n.streams; s != nil {
 			s.closeListenerAndConns()
 		}
-		if r := n.raft.Load(); r != nil {
-			n.shutdown.raft = r.Shutdown()
+
+		r := n.raft.Load()
+		if r == nil {
+			close(n.raftDone)
+			return
 		}
+
+		// The futures that raft abandons must fail before Close, because its caller may wait for them.
+		stopped := r.Shutdown()
+		go func() {
+			_ = stopped.Error() // it only waits, and never fails
+			close(n.raftDone)
+		}()
 	})
 }
 
@@ -261,8 +269,7 @@ func (n *Node) Close() error {
 
 		n.rep.RejectProposals(errClosing)
 		n.disconnectFromPeers()
-		_ = n.shutdown.raft.Error()
-		close(n.raftDone)
+		<-n.raftDone
 		n.streams.close()
 		n.workers.Wait()
 		n.shutdown.err = n.rep.Close()
