@@ -151,7 +151,12 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 		if b.Leaving && s.blocksWithoutOwnNode == 0 {
 			return PriorityConversion
 		}
-	case incoming > 0 || b.Leaving || b.IsDeleted():
+	case incoming > 0 || b.IsDeleted():
+		return PriorityNone
+	case b.Leaving: // it will have only its own replicas, so its place in the group does not matter
+		if s.lacksSecondRack(b) {
+			return PriorityMisreplicated
+		}
 		return PriorityNone
 	case b.Home == nil && s.IsRecoverable(): // b shares its DataNode with another block of the stripe
 	case s.isMisreplicated(b):

@@ -91,6 +91,15 @@ func TestCopyOnABetterRackIsKeptDespiteItsStorageType(t *testing.T) {
 	require.Same(t, &s.volumes[2], s.Plan(s.subject, Options{}).Delete[0])
 }
 
+// A regrouping waits until the block's own replicas survive the loss of a rack.
+func TestBlockThatLeavesItsGroupIsCopiedToASecondRack(t *testing.T) {
+	s := newParityStripe(1)
+	s.subject.Leaving, s.subject.Replication = true, 2
+	s.setNodes(2, emptyNode, nodeCase{"other rack", "none"}, healthyNode, healthyNode, emptyNode)
+	require.True(t, s.executePlans())
+	require.ElementsMatch(t, []*Volume{s.subject.Home, &s.volumes[1]}, s.subject.LiveVolumes())
+}
+
 func TestStaleReplicaIsKeptUntilTheBlockHasBeenCopied(t *testing.T) {
 	s := newReplicatedStripe(3)
 	staleNode := nodeCase{"normal", "outdated"}

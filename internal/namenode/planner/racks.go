@@ -13,7 +13,7 @@ func (s *Stripe) isMisreplicated(b *Block) bool {
 	case len(racks) < 2:
 		return false
 	case s.Tolerance() == 0 || s.Unprotected:
-		return s.RequiredReplicas(b) > 1 && !spansTwoRacks(b.LiveVolumes(), nil)
+		return s.lacksSecondRack(b)
 	case s.Parity != nil && len(racks) < len(s.Blocks):
 		return false
 	}
@@ -36,6 +36,11 @@ func (s *Stripe) isMisreplicated(b *Block) bool {
 		}
 	}
 	return false
+}
+
+// lacksSecondRack reports whether b's own replicas should span two racks, but do not.
+func (s *Stripe) lacksSecondRack(b *Block) bool {
+	return len(s.Cluster.Racks) > 1 && s.RequiredReplicas(b) > 1 && !spansTwoRacks(b.LiveVolumes(), nil)
 }
 
 // HasEnoughRacks reports whether the DataNodes in service allow a placement of a parity group or

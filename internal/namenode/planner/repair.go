@@ -168,7 +168,7 @@ func (r *repair) isEligibleTarget(n *Node) bool {
 		return false
 	case r.plan.Priority != PriorityMisreplicated:
 		return true
-	case s.Unprotected:
+	case s.Unprotected, b.Leaving:
 		return countVolumesOnRack(b.LiveVolumes(), n.Rack) == 0
 	}
 
