@@ -430,10 +430,40 @@ func (f *Fence) SkipForeignReplicaIDs(ctx context.Context) {
 // ForceTakeover makes this NameNode authoritative even if DataNodes have seen a newer NameNode or
 // edits that this one lacks. It runs when an administrator forces the exit from safe mode.
 func (f *Fence) ForceTakeover(ctx context.Context) error {
+	for {
+		f.mu.Lock()
+		newerEpoch, forks := f.newerEpoch, slices.Clone(f.forkEpochs)
+		f.mu.Unlock()
+
+		if err := f.logTakeover(ctx, newerEpoch, forks); err != nil {
+			return err
+		}
+		if f.clearEvidenceIfUnchanged(newerEpoch, forks) {
+			return nil
+		}
+	}
+}
+
+// clearEvidenceIfUnchanged ends a takeover. It returns false if a DataNode has registered meanwhile
+// with yet another history, which would hold up the next start unless the log accepts it too.
+func (f *Fence) clearEvidenceIfUnchanged(newerEpoch uint64, forks []uint64) bool {
 	f.mu.Lock()
-	newerEpoch := f.newerEpoch
-	newestLost := slices.Max(append([]uint64{newerEpoch}, f.forkEpochs...))
-	f.mu.Unlock()
+	defer f.mu.Unlock()
+	if f.newerEpoch != newerEpoch || !slices.Equal(f.forkEpochs, forks) {
+		return false
+	}
+
+	f.newerEpoch = 0
+	f.reportedBy = ""
+	f.lostTxByNode = nil
+	f.forcedEpochs = append(f.forcedEpochs, f.forkEpochs...)
+	f.forkEpochs = nil
+	return true
+}
+
+// logTakeover writes the edits that give up the histories with the given epochs.
+func (f *Fence) logTakeover(ctx context.Context, newerEpoch uint64, forks []uint64) error {
+	newestLost := slices.Max(append([]uint64{newerEpoch}, forks...))
 	f.Lock.Lock()
 	ownEpoch := f.Tree.CurrentEpoch().Number
 	f.Lock.Unlock()
@@ -449,18 +479,8 @@ func (f *Fence) ForceTakeover(ctx context.Context) error {
 		return err
 	}
 	edit := &op.Cluster{Head: op.Head{Time: f.Journal.NowMillis()}, Key: forcedKey, Value: "true"}
-	if _, err := f.Journal.Propose(ctx, edit); err != nil {
-		return err
-	}
-
-	f.mu.Lock()
-	f.newerEpoch = 0
-	f.reportedBy = ""
-	f.lostTxByNode = nil
-	f.forcedEpochs = append(f.forcedEpochs, f.forkEpochs...)
-	f.forkEpochs = nil
-	f.mu.Unlock()
-	return nil
+	_, err := f.Journal.Propose(ctx, edit)
+	return err
 }
 
 // acceptDivergedHistories writes an edit that acknowledges the known lost transactions and

@@ -104,6 +104,28 @@ func TestNewerEpochFencesNameNodeUntilForcedTakeover(t *testing.T) {
 	require.NoError(t, f.CheckRegistration(newer))
 }
 
+func TestTakeoverAcceptsADataNodeThatRegistersMeanwhile(t *testing.T) {
+	for name, late := range map[string]*control.RegisterRequest{
+		"lost transaction": {ServedEpoch: 3, TxIDEpoch: 3, TxID: 9},
+		"newer epoch":      {ServedEpoch: 9 << 32, TxIDEpoch: 9 << 32, TxID: 9},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := newFakeJournal()
+			f := startFence(t, j, 5)
+			require.Error(t, f.CheckRegistration(&control.RegisterRequest{ServedEpoch: 6}))
+			f.AnnounceLostEdits = func(context.Context) error {
+				_ = f.CheckRegistration(late)
+				return nil
+			}
+			require.NoError(t, f.ForceTakeover(t.Context()))
+
+			restarted := startFence(t, j, 0)
+			require.NoError(t, restarted.CheckRegistration(late))
+			require.Empty(t, restarted.DivergenceWarnings())
+		})
+	}
+}
+
 // The DataNode registered in epoch 7, but its last heartbeat response is from epoch 6.
 func TestOneTakeoverAcceptsAllThatADataNodeHasSeen(t *testing.T) {
 	f := startFence(t, newFakeJournal(), 5)
