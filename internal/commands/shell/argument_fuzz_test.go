@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/commands/cli"
 	"redoubt/internal/fileops"
 )
 
@@ -15,6 +14,7 @@ import (
 func FuzzMode(f *testing.F) {
 	f.Add("u+x,go-w", uint16(0o644), true)
 	f.Add("1777", uint16(0), false)
+	f.Add("0", uint16(0), false)
 	f.Add("a=X,+t", uint16(0o1111), false)
 	f.Fuzz(func(t *testing.T, change string, from uint16, dir bool) {
 		if _, err := parseUmask(change); err != nil {
@@ -22,7 +22,7 @@ func FuzzMode(f *testing.F) {
 		}
 		m, err := fileops.ParseModeChange(change)
 		if err != nil {
-			require.True(t, cli.IsUsageError(err))
+			require.ErrorContains(t, err, change)
 			return
 		}
 		once := m.Apply(dfs.Mode(from)&dfs.ModeMask, dir)
