@@ -155,7 +155,10 @@ func runRedoubt(ctx context.Context, defaultFS string, args []string) (code int,
 }
 
 func runHadoop(t *testing.T, hadoop *shelltest.HadoopRunner, defaultFS string, args []string) shelltest.Result {
-	class, options := shellClass, []string{"-fs", defaultFS, "-Ddfs.replication=1", "-Ddfs.blocksize=1m"}
+	// The commands share a JVM. A cached FileSystem would resolve hdfs:///PATH with an earlier -fs.
+	class, options := shellClass, []string{
+		"-fs", defaultFS, "-Dfs.hdfs.impl.disable.cache=true", "-Ddfs.replication=1", "-Ddfs.blocksize=1m",
+	}
 	if args[0] == "distcp" {
 		scratch := os.Getenv(jailEnv) + ".scratch"
 		class, args = distcpClass, args[1:]

@@ -122,9 +122,6 @@ func (g *generator) spell(r role, p place) argument {
 		name = g.addWildcard(name)
 	}
 	name = g.addNoise(name, g.before[p].kind == dir)
-	if (prefix == "hdfs:" || prefix == "hdfs://") && strings.Contains(name, "/.") {
-		g.differsFromHadoop = true
-	}
 	return argument{prefix + name, places}
 }
 
