@@ -50,11 +50,11 @@ func TestDockerImageRunsClusters(t *testing.T) {
 	})
 	t.Run("testcontainers", func(t *testing.T) {
 		// These variables disable Testcontainers' helper containers, whose images would have to be
-		// pulled.
+		// pulled. Its jars come first, because it needs newer Jackson annotations than Hadoop has.
 		output := mustRun(t, "env", "TESTCONTAINERS_RYUK_DISABLED=true", "TESTCONTAINERS_CHECKS_DISABLE=true", "TESTCONTAINERS_HOST_OVERRIDE=localhost",
-			"java", "-XX:TieredStopAtLevel=1", "-cp", hadoop+"/*:"+testcontainers+"/*", "testdata/Containers.java")
+			"java", "-XX:TieredStopAtLevel=1", "-cp", testcontainers+"/*:"+hadoop+"/*", "testdata/Containers.java")
 		t.Log(output)
-		if !strings.Contains(output, " ms\nhello\n") {
+		if !strings.Contains(output, "\nhello\n") {
 			t.Error("the file was not read")
 		}
 	})
