@@ -55,6 +55,13 @@ func TestPytestPluginInstallsAndPasses(t *testing.T) {
 	install := []string{"env", "-u", "REDOUBT_FS", py, "-m", "pip", "install", "--quiet", "--no-deps", "--no-build-isolation", "--target", site, "."}
 	out, err := runInDir(t, dir, []string{"REDOUBT_SOURCE=" + source}, install...)
 	require.NoError(t, err, "%s", out)
+
+	version, err := runInDir(t, source, nil, "bash", ".ci/version")
+	require.NoError(t, err, "%s", version)
+	out, err = runInDir(t, dir, nil, filepath.Join(site, "bin", "fs"), "version")
+	require.NoError(t, err, "%s", out)
+	require.Regexp(t, strings.ReplaceAll(strings.TrimSpace(version), "-", ".")+` \(Hadoop`, out)
+
 	out, err = runInDir(t, dir, []string{"PYTHONPATH=" + site}, "env", "-u", "REDOUBT_FS", py, "-m", "pytest", "-q", "tests")
 	require.NoError(t, err, "%s", out)
 	require.Regexp(t, `\d+ passed in`, out)

@@ -17,6 +17,15 @@ HERE = pathlib.Path(__file__).resolve().parent
 SOURCE = pathlib.Path(os.environ.get("REDOUBT_SOURCE", HERE.parent.parent))
 
 
+def linker_flags() -> str:
+    """Stamps fs as `make build` does, because Go recognizes a release only by its tag."""
+    if os.name != "posix" or not shutil.which("bash"):
+        return "-s -w"
+    version = subprocess.check_output(["bash", ".ci/version"], cwd=SOURCE, text=True).strip()
+    module = subprocess.check_output(["go", "list", "-m"], cwd=SOURCE, text=True).strip()
+    return f"-s -w -X {module}/internal/version.linkerVersion={version}"
+
+
 class Program(build_scripts):
     def run(self):
         target = pathlib.Path(self.build_dir).resolve()
@@ -26,7 +35,7 @@ class Program(build_scripts):
             shutil.copy(made[0], target)
         elif "REDOUBT_FS" not in os.environ and shutil.which("go") and (SOURCE / "cmd" / "fs").is_dir():
             print("building fs with Go: some minutes, the first time", flush=True)
-            subprocess.run(["go", "build", "-ldflags=-s -w", "-o", f"{target}{os.sep}", "./cmd/fs"], cwd=SOURCE, check=True)
+            subprocess.run(["go", "build", f"-ldflags={linker_flags()}", "-o", f"{target}{os.sep}", "./cmd/fs"], cwd=SOURCE, check=True)
         # Without a bundled binary, the package searches for one when a cluster starts.
 
     def get_source_files(self):
