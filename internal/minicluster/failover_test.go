@@ -52,7 +52,10 @@ func TestStandbyDoesNotAnswerForCluster(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, on, "the standby still answers for itself")
 
-	_, err = open(standby).FsStats(t.Context())
+	impatient, err := client.Open(client.Config{NameNodes: []string{standby}, User: c.User(), RetryTimeout: -1})
+	require.NoError(t, err)
+	defer impatient.Close()
+	_, err = impatient.FsStats(t.Context())
 	require.True(t, dfs.Is(err, dfs.Standby), "%v", err)
 }
 
