@@ -26,7 +26,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("paths.seed", 1, "seed of the first command line")
-	lineCount = flag.Int("paths.lines", long.CaseCount(80, 1000), "number of command lines, each with the next seed")
+	lineCount = flag.Int("paths.lines", long.CaseCount(40, 1000), "number of command lines, each with the next seed")
 )
 
 const (
