@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -40,7 +41,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// smallBenchmarkConfig configures the full benchmark with little data and no rate limits.
+// smallBenchmarkConfig configures the full benchmark with little data and no rate limits. The
+// disks are in memory, because a stall of the host's disk closes parity groups before they are full.
 func smallBenchmarkConfig(t *testing.T) redundancy.Config {
 	s := redundancy.FullDefaults()
 	s.DiskRate = 0
@@ -51,7 +53,10 @@ func smallBenchmarkConfig(t *testing.T) redundancy.Config {
 	s.FileBytes = 512 << 10
 	s.BlockBytes = 256 << 10
 	s.Clients, s.Repeat = 4, 1
-	c := redundancy.Config{FS: vfs.NoSync(), Dir: t.TempDir(), Setup: s, DeadAfter: 2500 * time.Millisecond, SettleLimit: 30 * time.Second}
+	c := redundancy.Config{FS: vfs.NewMem(), Dir: t.TempDir(), Setup: s, DeadAfter: 2500 * time.Millisecond, SettleLimit: 30 * time.Second}
+	for scheme := range wantOverhead { // a minicluster lists its nodes in a real file
+		require.NoError(t, os.Mkdir(filepath.Join(c.Dir, string(scheme)), 0o700))
+	}
 	if os.Getenv("REDUNDANCY_LOG") != "" {
 		c.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
