@@ -201,6 +201,22 @@ func TestFailoverRequestsReportIfStandbyMissedCorruption(t *testing.T) {
 	require.True(t, w.receivesCommand(w.nodes[0], protocol.CmdReport))
 }
 
+// A DataNode forgets a passing read error when it restarts. A standby cannot have the replica
+// verified, so it keeps the mark until it becomes active.
+func TestStandbyCountsIntactReplicaAgainAfterFailover(t *testing.T) {
+	w := newCluster(t, 2)
+	b := w.createBlock(2)
+	w.m.SetStandby(w.now, true)
+	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
+	w.startNode(w.nodes[0])
+	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
+
+	w.m.SetStandby(w.now, false)
+	w.waitForRepairs()
+	require.ElementsMatch(t, []string{"uuid-0", "uuid-1"}, w.blockLocationUUIDs(b.ID))
+	w.checkInvariants()
+}
+
 // A replica can rot during a restart that is too short for its DataNode to be declared dead.
 func TestReplicaIsVerifiedAgainAfterDataNodeRestart(t *testing.T) {
 	for i := range 2 {
