@@ -361,6 +361,13 @@ func (n *NameNode) refreshAdminStates(now time.Time) {
 	}
 }
 
+// ExpireDataNodes declares the DataNodes that match dead, as if their heartbeats had expired.
+func (n *NameNode) ExpireDataNodes(match func(dfs.DataNodeID) bool) {
+	n.nsMu.RLock()
+	defer n.nsMu.RUnlock()
+	n.blocks.ExpireNodes(n.now(), match)
+}
+
 // warnOfUnusedExcludes logs the entries of dfs.hosts.exclude that match no known DataNode.
 func (n *NameNode) warnOfUnusedExcludes() {
 	excluded := n.hosts.Load().excluded

@@ -197,14 +197,13 @@ func (bc *benchCluster) configureNameNode(cfg *namenode.Config) {
 	// Seed by round, so that each round places blocks differently.
 	cfg.Blocks.Seed = setup.Seed + uint64(bc.round)<<32
 
-	heartbeat := bc.cfg.DeadAfter / 40
+	// No heartbeat expires by itself; see declareDead.
 	cfg.Blocks.Liveness = blockmanager.Liveness{
-		Heartbeat: heartbeat,
-		Recheck:   (bc.cfg.DeadAfter - 10*heartbeat) / 2,
+		Heartbeat: bc.cfg.DeadAfter / 40,
+		Recheck:   time.Hour,
 		Stale:     bc.cfg.DeadAfter,
 	}
 	if !setup.Full { // without --full, failed nodes restart and their blocks are not repaired
-		cfg.Blocks.Liveness.Recheck = time.Hour
 		cfg.Blocks.Liveness.Stale = time.Hour
 	}
 

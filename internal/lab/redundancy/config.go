@@ -26,8 +26,8 @@ type Config struct {
 	// Hedge is how long a hedged read waits before it tries another replica. The default is six
 	// times the duration of one read on the emulated disk or link, and at least 20 ms.
 	Hedge time.Duration
-	// DeadAfter is the time without heartbeats after which a DataNode is declared dead. The default
-	// is 2 s, or longer at low rates, so that all data can be read once before repair starts.
+	// DeadAfter is the time without heartbeats after which a failed DataNode is declared dead. The
+	// default is 2 s, or longer at low rates, so that all data can be read once before repair starts.
 	DeadAfter time.Duration
 	// SettleLimit is the maximum wait for a repair, by default 10 minutes. A repair that makes no
 	// progress is abandoned earlier.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/dfs"
 	"redoubt/internal/lab/redundancy/result"
 )
 
@@ -44,6 +45,7 @@ func (bc *benchCluster) measureNodeFailure(
 		return err
 	}
 
+	victimUUIDs := bc.dataNodeUUIDs(victims)
 	failedAt := time.Now()
 	err = forEachMachine(victims, func(m *machine) error {
 		m.link.Disconnect()
@@ -57,7 +59,12 @@ func (bc *benchCluster) measureNodeFailure(
 		return err
 	}
 	if bc.cfg.Setup.Full && (fault == result.Node || fault == result.Rack) {
-		if err := bc.measureNodeRecovery(ctx, survivors, bytesBefore, failedAt, res); err != nil {
+		if err := bc.declareDead(ctx, victimUUIDs); err != nil {
+			return err
+		}
+		res.Repair.Detect = time.Since(failedAt).Seconds()
+
+		if err := bc.measureNodeRecovery(ctx, survivors, bytesBefore, res); err != nil {
 			return err
 		}
 	}
@@ -69,26 +76,46 @@ func (bc *benchCluster) measureNodeFailure(
 	})
 }
 
-// measureNodeRecovery measures detection and repair on the surviving machines and, after a single
-// node failure, also writes. bytesBefore is what the survivors stored before the fault.
+// dataNodeUUIDs returns the IDs by which the NameNode knows the DataNodes of running machines.
+func (bc *benchCluster) dataNodeUUIDs(machines []*machine) (uuids []string) {
+	for _, m := range machines {
+		uuids = append(uuids, bc.cluster.DataNode(m.index).DataNode().ID().UUID)
+	}
+	return uuids
+}
+
+// declareDead waits until the given DataNodes have been silent for Config.DeadAfter, and has the
+// NameNode declare them dead. All machines share the host's disk, which can stall for longer than
+// that, so an ordinary timeout would add healthy DataNodes to the fault.
+func (bc *benchCluster) declareDead(ctx context.Context, uuids []string) error {
+	nameNode := bc.cluster.NameNode()
+	isVictim := func(id dfs.DataNodeID) bool { return slices.Contains(uuids, id.UUID) }
+
+	err := bc.waitFor(ctx, "the loss to be detected", func() (bool, string) {
+		silent := 0
+		for _, node := range nameNode.DataNodeStates() {
+			if node.Stale && isVictim(node.Info.DataNodeID) {
+				silent++
+			}
+		}
+		return silent == len(uuids), fmt.Sprintf("%d of %d nodes are stale", silent, len(uuids))
+	})
+	if err == nil {
+		nameNode.ExpireDataNodes(isVictim)
+	}
+	return err
+}
+
+// measureNodeRecovery measures the repair on the surviving machines and, after a single node
+// failure, also writes. bytesBefore is what the survivors stored before the fault.
 func (bc *benchCluster) measureNodeRecovery(
 	ctx context.Context,
 	survivors []*machine,
 	bytesBefore int64,
-	failedAt time.Time,
 	res *result.FaultResult,
 ) error {
-	err := bc.waitFor(ctx, "the loss to be detected", func() (bool, string) {
-		nodes := bc.blockStats().Nodes
-		return nodes.Live == len(survivors), fmt.Sprintf("%d nodes are alive", nodes.Live)
-	})
-	if err != nil {
-		return err
-	}
-	res.Repair.Detect = time.Since(failedAt).Seconds()
-
 	isRack := res.Fault == result.Rack
-	err = bc.measureRepair(ctx, collectDisks(survivors), bytesBefore, isRack, res)
+	err := bc.measureRepair(ctx, collectDisks(survivors), bytesBefore, isRack, res)
 	if err != nil || isRack {
 		return err
 	}

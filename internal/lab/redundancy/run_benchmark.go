@@ -158,24 +158,13 @@ func (bc *benchCluster) runAllMeasurements(
 	return bc.verifyAllData(ctx)
 }
 
-// verifyAllData reads and compares all data a final time. It retries if files are missing, because
-// a pause of the host can make the NameNode declare DataNodes dead temporarily.
+// verifyAllData reads and compares all data a final time.
 func (bc *benchCluster) verifyAllData(ctx context.Context) error {
+	bc.reportStep("verifying all data again")
 	bc.scaleAllRates(0)
-
-	var readBack result.ReadBack
-	for try := range 3 {
-		bc.reportStep("verifying all data again")
-		var err error
-		if _, readBack, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{}); err != nil {
-			return err
-		}
-		if readBack.LostFiles == 0 || readBack.WrongBytes > 0 || try == 2 {
-			break
-		}
-		if err := bc.restoreClusterAfterFault(ctx); err != nil {
-			return err
-		}
+	_, readBack, err := bc.readFiles(ctx, bc.allFileNumbers(), readOptions{})
+	if err != nil {
+		return err
 	}
 
 	if readBack.LostFiles > 0 || readBack.WrongBytes > 0 {

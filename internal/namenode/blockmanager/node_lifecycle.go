@@ -236,6 +236,20 @@ func (m *Manager) markDataNodeDead(n *node) {
 	m.refreshDatanodeInfo(n)
 }
 
+// ExpireNodes declares the live DataNodes that match dead, as if their heartbeats had expired.
+func (m *Manager) ExpireNodes(now time.Time, match func(dfs.DataNodeID) bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+
+	for _, n := range slices.Clone(m.registry.live) {
+		if match(n.ID) {
+			m.expired++
+			m.markDataNodeDead(n)
+		}
+	}
+}
+
 // removeNode declares a DataNode dead and removes it from the registry.
 func (m *Manager) removeNode(n *node) {
 	n.Admin = dfs.AdminNormal
