@@ -24,7 +24,7 @@ func (dn *DataNode) CheckSuperuser(caller *protocol.Caller, _ string) error {
 
 // VisibleLength returns the number of readable bytes of a replica, which covers every acknowledged
 // byte of the block b. The error is dfs.ReplicaNotFound if there is no current replica, and
-// dfs.Unavailable if the replica may have lost or missed writes.
+// dfs.Unavailable if the replica may have vanished, or lost or missed writes.
 func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, error) {
 	replica, err := dn.state.store.LookupAsReported(b)
 	mayHaveLostWrites := blockrecovery.StateAsEvidence(replica.State, replica.Corrupt) == dfs.ReplicaRWR
@@ -36,6 +36,8 @@ func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, error) {
 		replica.Block.GenStamp == b.GenStamp && replica.Visible < b.Length
 
 	switch {
+	case dfs.Is(err, dfs.ReplicaNotFound) && !isDispensable && dn.mayHaveVanished(b.ID):
+		return 0, &dfs.Error{Kind: dfs.Unavailable, Path: b.String(), Err: ErrMayHaveVanished}
 	case dfs.Is(err, dfs.ReplicaNotFound), poolID != dn.state.cluster.PoolID, isDispensable:
 		return 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %s:%s", poolID, b)
 	case err != nil:

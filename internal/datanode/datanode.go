@@ -33,6 +33,7 @@ type DataNode struct {
 	lastReport       atomic.Uint64 // the latest blockreport.Order.Number of any session
 	incarnation      atomic.Uint64 // see renewIncarnation
 	isIsolated       atomic.Bool   // see control.HeartbeatReply; the active NameNode's latest word
+	vanished         vanishedReplicas
 	arrays           arraySet
 	follower         *follower // keeps a copy of the namespace
 	nameCopyStalls   nameCopyStalls

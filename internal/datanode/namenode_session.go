@@ -241,6 +241,7 @@ func (s *session) register(ctx context.Context) error {
 		return err
 	}
 
+	s.dn.vanished.add(reply.Vanished...)
 	if reply.WithholdsEpoch {
 		handshake.Epoch = 0
 	}

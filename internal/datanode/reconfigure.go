@@ -95,6 +95,7 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 		if slices.ContainsFunc(want, hasSameDir(current[i])) {
 			continue
 		}
+		dn.rememberOpenReplicas(current[i].Dir)
 		if err := dn.state.store.RemoveVolume(current[i].Label()); err != nil {
 			errs = append(errs, fmt.Errorf("FAILED TO REMOVE: %s: %w", current[i].Dir, err))
 			continue

@@ -131,6 +131,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 		Location:       location,
 		Keys:           n.blockTokens.Keys(time.Now()),
 		WithholdsEpoch: withholdsEpoch,
+		Vanished:       n.listVanishedReplicas(node, req.Storages),
 	}, nil
 }
 

@@ -3,6 +3,7 @@ package simulate
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"path"
@@ -432,7 +433,7 @@ func (in *Inspector) isUnknownToDataNode(n *Node, b dfs.Block) bool {
 		return false
 	}
 	_, err := dn.VisibleLength(in.cluster.PoolID, b)
-	return dfs.Is(err, dfs.ReplicaNotFound)
+	return dfs.Is(err, dfs.ReplicaNotFound) || errors.Is(err, datanode.ErrMayHaveVanished)
 }
 
 // openedDataNode returns the DataNode that runs on n, or nil if none has opened its volumes.

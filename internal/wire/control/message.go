@@ -133,6 +133,9 @@ type RegisterReply struct {
 	Keys     *token.BlockKeys // nil if block tokens are disabled
 	// WithholdsEpoch revokes the handshake's epoch, because the NameNode has lost edits.
 	WithholdsEpoch bool
+	// Vanished lists the open blocks that may have been written to a volume that the DataNode no
+	// longer has, or to another DataNode at its address.
+	Vanished []dfs.BlockID
 }
 
 // HeartbeatRequest reports that a DataNode is alive, and the state of its volumes.
