@@ -12,10 +12,12 @@ import (
 // registering DataNode lacks, or to another DataNode at its address. A reader that was sent there
 // earlier may still be dialing, and must not be told that there is no replica.
 func (n *NameNode) listVanishedReplicas(node dfs.DataNodeID, storages []dfs.StorageReport) (ids []dfs.BlockID) {
-	var volumes blockrecovery.VolumeSet
-	for _, storage := range storages {
-		volumes = volumes.With(storage.UUID)
+	uuids := make([]string, len(storages))
+	for i, storage := range storages {
+		uuids[i] = storage.UUID
 	}
+	volumes := blockrecovery.VolumeSet("").With(uuids...)
+
 	addr := node.TransferAddr()
 	hasVanished := func(member blockrecovery.Member) bool {
 		if member.Node != node.UUID {

@@ -14,10 +14,13 @@ type VolumeSet string
 // volumeDigits is the length of one volume in a VolumeSet.
 const volumeDigits = 2 * crc32.Size
 
-// With returns s and the volume with the given storage ID.
-func (s VolumeSet) With(storage string) VolumeSet {
-	sum := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE([]byte(storage)))
-	return s + VolumeSet(hex.EncodeToString(sum))
+// With returns s and the volumes with the given storage IDs.
+func (s VolumeSet) With(storages ...string) VolumeSet {
+	var sums []byte
+	for _, storage := range storages {
+		sums = binary.BigEndian.AppendUint32(sums, crc32.ChecksumIEEE([]byte(storage)))
+	}
+	return s + VolumeSet(hex.EncodeToString(sums))
 }
 
 // Includes reports whether s has every volume of other.
