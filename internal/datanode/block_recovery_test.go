@@ -462,8 +462,10 @@ func TestDataNodeDeniesNoReplicaInRecoveryBeforeItHasReported(t *testing.T) {
 
 	<-reporting
 	_, err = dn.InitRecovery(t.Context(), req)
+	_, lengthErr := dn.VisibleLength(testCluster.PoolID, b)
 	close(mayFinish)
 	require.ErrorIs(t, err, blockstore.ErrReplicaUnknown)
+	require.ErrorIs(t, lengthErr, ErrMayHaveVanished, "a reader would take the block for empty")
 
 	<-dn.Ready()
 	_, err = dn.InitRecovery(t.Context(), req)
