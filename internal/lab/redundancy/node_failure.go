@@ -13,7 +13,7 @@ import (
 )
 
 // measureNodeFailure stops one or more machines together and measures the effects. With --full it
-// also measures the repair: on an idle cluster for one node, and under read load for a rack.
+// also measures the repair after the loss of one node or of a rack.
 func (bc *benchCluster) measureNodeFailure(
 	ctx context.Context,
 	fault result.Fault,
@@ -114,9 +114,9 @@ func (bc *benchCluster) measureNodeRecovery(
 	bytesBefore int64,
 	res *result.FaultResult,
 ) error {
-	isRack := res.Fault == result.Rack
-	err := bc.measureRepair(ctx, collectDisks(survivors), bytesBefore, isRack, res)
-	if err != nil || isRack {
+	// No client reads meanwhile, because the counters can't tell its traffic from that of the repair.
+	err := bc.measureRepair(ctx, collectDisks(survivors), bytesBefore, false, res)
+	if err != nil || res.Fault == result.Rack {
 		return err
 	}
 

@@ -217,6 +217,27 @@ func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
 	}
 }
 
+// A block is rebuilt from the other members of its parity group, whichever fault has destroyed it.
+// Clients reconstruct what they read in the same way, so their reads must not count as repair.
+func TestRepairCostExcludesReadsOfClients(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	c := smallBenchmarkConfig(t)
+	c.Setup.DataBytes *= 2
+	c.Schemes = []result.Scheme{result.RAIDCluster}
+	c.Faults = []result.Fault{result.Node, result.Rack}
+	r, err := runBenchmark(t.Context(), c)
+	require.NoError(t, err)
+
+	for _, fault := range c.Faults {
+		got := r.ResultForScheme(result.RAIDCluster).ResultForFault(fault)
+		require.Positive(t, got.Repair.Rebuilt, fault)
+		require.False(t, got.Rebuilding.Measured, fault)
+		// The margin allows for a few blocks that are rebuilt or encoded a second time.
+		require.Less(t, got.Repair.ReadPerByte, 1.5*float64(c.Setup.Parity), fault)
+	}
+}
+
 // The disk, nodes and rack chosen to fail must hold data in every round and for every seed, even
 // though with so few blocks most disks are empty.
 func TestFaultInjectionTargetsNodesWithData(t *testing.T) {
