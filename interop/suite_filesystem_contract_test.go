@@ -3,7 +3,6 @@ package interop
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,15 +35,8 @@ var jvmFlags = []string{
 // buildContractTestClassPath compiles the Java class that points Hadoop's file system contract
 // suites at a running cluster, and returns the class path for running the suites.
 func buildContractTestClassPath(t *testing.T) string {
-	skipWithoutHadoop(t)
-	jars, err := hadoopJars()
-	require.NoError(t, err)
-	classes := t.TempDir()
-	source := "suites/contract/src/org/apache/hadoop/fs/contract/hdfs/HDFSContract.java"
-	out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", jars+"/*", source).CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	classes, jars := compileForJUnit(t, "suites/contract/src/org/apache/hadoop/fs/contract/hdfs/HDFSContract.java")
 	require.NoError(t, os.CopyFS(classes, os.DirFS("suites/contract/resources")))
-	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=OFF\n"), 0o644))
 	return classes + ":" + jars + "/*"
 }
 

@@ -28,7 +28,7 @@ func TestHDFSJUnitSuitesPass(t *testing.T) {
 	t.Parallel()
 	classPath := miniDFSClassPath(t)
 	runJUnit(t, classPath, strings.Join(hdfsSuites, " "))
-	runJUnit(t, classPath, "hdfs.TwoClusters hdfs.Restarts")
+	runJUnit(t, classPath, "hdfs.TwoClusters hdfs.Restarts hdfs.TimeLimits")
 }
 
 // The lists in the files suite_*_test.go also exclude methods because Redoubt behaves differently:
@@ -107,22 +107,33 @@ const testHDFSSite = `<configuration><property><name>dfs.namenode.fs-limits.min-
 // compileTestClasses compiles the Java sources in dir, and any other files. It returns a class path
 // on which the compiled classes precede Hadoop's jars.
 func compileTestClasses(t *testing.T, dir string, files ...string) string {
-	skipWithoutHadoop(t)
-	jars, err := hadoopJars()
-	require.NoError(t, err)
-	classes := t.TempDir()
-	args := []string{"-nowarn", "-d", classes, "-cp", jars + "/*", "-sourcepath", "../contrib/java/src/main/java"}
+	args := []string{"-sourcepath", "../contrib/java/src/main/java"}
 	require.NoError(t, filepath.WalkDir(dir, func(file string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(file, ".java") {
 			args = append(args, file)
 		}
 		return err
 	}))
-	out, err := exec.Command("javac", append(args, files...)...).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=OFF\n"), 0o644))
+	classes, jars := compileForJUnit(t, append(args, files...)...)
 	require.NoError(t, os.WriteFile(filepath.Join(classes, "hdfs-site.xml"), []byte(testHDFSSite), 0o644))
 	return classes + ":" + jars + "/*"
+}
+
+// compileForJUnit runs javac against Hadoop's jars, and returns the directories of the classes and
+// of the jars. The classes also extend JUnit's time limits, so they must come first on a class path.
+func compileForJUnit(t *testing.T, javacArgs ...string) (classes, jars string) {
+	skipWithoutHadoop(t)
+	jars, err := hadoopJars()
+	require.NoError(t, err)
+
+	classes = t.TempDir()
+	args := []string{"-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none", "-d", classes, "-cp", jars + "/*",
+		"suites/junit/src/org/junit/internal/runners/statements/FailOnTimeout.java"}
+	out, err := exec.Command("javac", append(args, javacArgs...)...).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=OFF\n"), 0o644))
+	return classes, jars
 }
 
 // newJUnitCommand returns a java command for JUnit tests that start Redoubt miniclusters.

@@ -94,16 +94,9 @@ func extractTestData(t *testing.T, jars, name, workDir string) {
 // contrib/java ahead of Hadoop's on the class path.
 func TestPublishedSuitesPass(t *testing.T) {
 	t.Parallel()
-	skipWithoutHadoop(t)
-	hadoop, err := hadoopJars()
-	require.NoError(t, err)
-	junit := fetchArtifacts(t, "junit-console-6.1.3", "org.junit.platform:junit-platform-console-standalone:6.1.3")
 	const sources = "../contrib/java/src/main/java"
-	classes := t.TempDir()
-	out, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none", "-d", classes, "-cp", hadoop+"/*",
-		"-sourcepath", sources, sources+"/org/apache/hadoop/hdfs/MiniDFSCluster.java").CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=OFF\n"), 0o644))
+	classes, hadoop := compileForJUnit(t, "-sourcepath", sources, sources+"/org/apache/hadoop/hdfs/MiniDFSCluster.java")
+	junit := fetchArtifacts(t, "junit-console-6.1.3", "org.junit.platform:junit-platform-console-standalone:6.1.3")
 
 	for _, suite := range publishedSuites {
 		t.Run(suite.name, func(t *testing.T) {
