@@ -53,7 +53,7 @@ func (c *Cluster) ClientConfig(user string) (cfg client.Config, err error) {
 	cfg.NameNodes = c.RPCAddrs()
 	cfg.User = user
 	cfg.ShortCircuit = c.shortCircuit
-	cfg.Dial = c.addrs.dial
+	cfg.Dial = c.net.Under
 	c.trustKMSCertificate(&cfg.Keys.TLS)
 	return cfg, err
 }

@@ -92,6 +92,9 @@ type Config struct {
 	Audit io.Writer    // destination of the audit log; nil disables it
 	// Profiles is an optional handler for /debug/pprof/, such as http.DefaultServeMux.
 	Profiles http.Handler
+	// Listen and Dial, if set, replace TCP for the nodes and the cluster's own clients.
+	Listen func(ctx context.Context, addr string) (net.Listener, error)
+	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	// NameNode and DataNode, if set, adjust a node's configuration before it starts.
 	NameNode func(*namenode.Config)
 	DataNode func(i int, cfg *dataserver.Config)
@@ -207,7 +210,10 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	if c.addrs, err = resolveAddresses(cfg.Bind, cfg.Advertise); err != nil {
 		return nil, err
 	}
-	c.net.Under = c.addrs.dial
+	c.net.Under, c.net.ListenUnder = cfg.Dial, cfg.Listen
+	if cfg.Dial == nil {
+		c.net.Under = c.addrs.dial
+	}
 
 	if cfg.Dir == "" {
 		if c.cfg.Dir, err = vfs.MkdirTemp("", "redoubt-minicluster-"); err != nil {

@@ -33,8 +33,9 @@ const (
 
 // Net is an emulated network of nodes. The zero value is ready to use. It must not be copied.
 type Net struct {
-	// Under opens the underlying connections. If Under is nil, TCP is used.
-	Under func(ctx context.Context, addr string) (net.Conn, error)
+	// Under and ListenUnder open the underlying connections and listeners. Both default to TCP.
+	Under       func(ctx context.Context, addr string) (net.Conn, error)
+	ListenUnder func(ctx context.Context, addr string) (net.Listener, error)
 
 	mu        sync.Mutex
 	listeners map[string]*Node // listening nodes by address
@@ -253,10 +254,15 @@ func (n *Node) wrapConn(inner net.Conn) *conn {
 	return c
 }
 
-// Listen opens a TCP listener that belongs to the node.
+// Listen opens a listener that belongs to the node.
 func (n *Node) Listen(ctx context.Context, addr string) (net.Listener, error) {
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", addr)
+	listen := n.net.ListenUnder
+	if listen == nil {
+		listen = func(ctx context.Context, addr string) (net.Listener, error) {
+			return new(net.ListenConfig).Listen(ctx, "tcp", addr)
+		}
+	}
+	l, err := listen(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
