@@ -113,6 +113,7 @@ func newBenchCluster(
 		layout:     scheme.Layout(cfg.Setup.Parity),
 		round:      round,
 		dir:        path.Join(cfg.Dir, string(scheme)),
+		net:        slownet.Net{Under: cfg.Dial, ListenUnder: cfg.Listen},
 		reportStep: reportStep,
 	}
 	for i := range cfg.Setup.Datanodes {
@@ -132,6 +133,8 @@ func newBenchCluster(
 		Racks:       cfg.Setup.Racks,
 		Replication: int(bc.replicationFactor()),
 		Log:         cfg.Log,
+		Listen:      cfg.Listen,
+		Dial:        cfg.Dial,
 		NameNode: func(c *namenode.Config) {
 			c.FS = nameNodeFS
 			bc.configureNameNode(c)
@@ -327,6 +330,7 @@ func (bc *benchCluster) newRAIDAdminClient(i int) *control.ArrayClient {
 	return control.NewArrayClient(control.ClientConfig{
 		Addr: bc.cluster.DataNode(i).RPCAddr().String(),
 		User: bc.user,
+		Dial: bc.cfg.Dial,
 	})
 }
 

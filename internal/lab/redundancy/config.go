@@ -2,9 +2,11 @@ package redundancy
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"runtime"
 	"slices"
 	"time"
@@ -32,6 +34,10 @@ type Config struct {
 	// SettleLimit is the maximum wait for a repair, by default 10 minutes. A repair that makes no
 	// progress is abandoned earlier.
 	SettleLimit time.Duration
+
+	// Listen and Dial, if set, replace TCP, so that tests can run on virtual time.
+	Listen func(ctx context.Context, addr string) (net.Listener, error)
+	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 
 	Progress func(Step)   // optional callback for progress reports
 	Log      *slog.Logger // nil discards the logs

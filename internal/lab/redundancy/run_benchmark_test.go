@@ -2,47 +2,41 @@ package redundancy_test
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"redoubt/internal/lab/redundancy"
 	"redoubt/internal/lab/redundancy/result"
+	"redoubt/internal/test/deterministic"
 	_ "redoubt/internal/test/hermetic"
-	"redoubt/internal/test/long"
-	"redoubt/internal/test/parallel"
+	"redoubt/internal/test/simnet"
 	"redoubt/vfs"
 )
 
-// filesPerRun is about the number of descriptors that a benchmark run keeps open.
-const filesPerRun = 700
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// runSlots limits the concurrent runs of all tests to the number that fits the limit of open files.
-var runSlots = make(chan struct{}, parallel.Max(filesPerRun))
-
-func runBenchmark(ctx context.Context, c redundancy.Config) (*result.Run, error) {
-	runSlots <- struct{}{}
-	defer func() { <-runSlots }()
-	return redundancy.Run(ctx, c)
+// runOnVirtualTime calls test with a smallBenchmarkConfig on a simulated network. The benchmark
+// scales the servers' delays down to fractions of a second, which a busy machine exceeds in real
+// time. Its disks sleep while the servers hold mutexes, so it needs the runtime overlay.
+func runOnVirtualTime(t *testing.T, test func(*testing.T, redundancy.Config)) {
+	deterministic.SkipUnlessEnabled(t)
+	deterministic.Run(t, 1, func(t *testing.T) {
+		c := smallBenchmarkConfig(t)
+		host := simnet.NewNetwork(50*time.Microsecond, 1, nil).NewHost("127.0.0.1")
+		c.Listen, c.Dial = host.Listen, host.Dial
+		test(t, c)
+	})
 }
 
-func TestMain(m *testing.M) {
-	parallel.Set(filesPerRun)
-	goleak.VerifyTestMain(m)
-}
-
-// smallBenchmarkConfig configures the full benchmark with little data and no rate limits. The
-// disks are in memory, because a stall of the host's disk closes parity groups before they are full.
+// smallBenchmarkConfig configures the full benchmark with little data and no rate limits.
 func smallBenchmarkConfig(t *testing.T) redundancy.Config {
 	s := redundancy.FullDefaults()
 	s.DiskRate = 0
@@ -93,53 +87,30 @@ var wantOverhead = map[result.Scheme]float64{
 // Each append to a striped file adds a block group.
 var wantReplicas = map[result.Scheme][2]float64{result.None: {1, 1}, result.Three: {3, 3}, result.RS32: {3, 12}, result.RS63: {4, 16}}
 
-// faultsToInject returns the faults for TestSchemesSurviveToleratedFaults. Each takes seconds of
-// real time, so nodes fail only when long tests are enabled.
-func faultsToInject() []result.Fault {
-	if long.Enabled() {
-		return result.Faults()
-	}
-	return []result.Fault{result.SlowNode, result.Corruption, result.Disk}
-}
-
-// A benchmark run spends most of its time waiting, so all schemes run concurrently.
 func TestSchemesSurviveToleratedFaults(t *testing.T) {
-	t.Parallel()
-	runs := map[result.Scheme]*result.Run{}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	schemes := slices.Sorted(maps.Keys(wantOverhead))
-	if !long.Enabled() { // software against hardware redundancy
-		schemes = []result.Scheme{result.Three, result.RAIDNode}
-	}
-	for _, s := range schemes {
-		c := smallBenchmarkConfig(t)
-		c.Schemes = []result.Scheme{s}
-		c.Faults = faultsToInject()
-		if !long.Enabled() {
-			c.Setup.Datanodes, c.Setup.Racks, c.Setup.DataBytes = 4, 4, 4<<20
-		}
-		if s.Layout(c.Setup.Parity).Striped { // striped schemes need whole stripes
-			c.Setup.DataBytes, c.Setup.FileBytes = 3<<20, 12*result.CellBytes
-		}
-		wg.Go(func() {
-			r, err := runBenchmark(t.Context(), c)
-			left, readErr := c.FS.ReadDir(c.Dir)
-			mu.Lock()
-			defer mu.Unlock()
-			assert.NoError(t, errors.Join(err, readErr))
-			assert.Empty(t, left)
-			runs[s] = r
+	for _, s := range slices.Sorted(maps.Keys(wantOverhead)) {
+		t.Run(string(s), func(t *testing.T) {
+			runOnVirtualTime(t, func(t *testing.T, c redundancy.Config) {
+				c.Schemes, c.Faults = []result.Scheme{s}, result.Faults()
+				if s.Layout(c.Setup.Parity).Striped { // striped schemes need whole stripes
+					c.Setup.DataBytes, c.Setup.FileBytes = 3<<20, 12*result.CellBytes
+				}
+				r, err := redundancy.Run(t.Context(), c)
+				require.NoError(t, err)
+				requireNoFilesLeft(t, c)
+				checkSchemeResult(t, s, r)
+			})
 		})
 	}
-	wg.Wait()
-	for _, s := range schemes {
-		t.Run(string(s), func(t *testing.T) { checkSchemeResult(t, s, runs[s]) })
-	}
+}
+
+func requireNoFilesLeft(t *testing.T, c redundancy.Config) {
+	left, err := c.FS.ReadDir(c.Dir)
+	require.NoError(t, err)
+	require.Empty(t, left)
 }
 
 func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
-	require.NotNil(t, r)
 	got := r.ResultForScheme(s)
 	require.Empty(t, got.Err)
 	require.Empty(t, r.FaultToleranceViolations())
@@ -155,7 +126,7 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 	require.Positive(t, got.Write.Rate)
 	require.Positive(t, got.Read.Rate)
 	require.Equal(t, got.Array != nil, s == result.RAIDNode || s == result.RAIDBoth || s == result.RAIDReplicas)
-	for _, f := range faultsToInject() {
+	for _, f := range result.Faults() {
 		x := got.ResultForFault(f)
 		require.NotNil(t, x, f)
 		require.Empty(t, x.Untested, f)
@@ -171,7 +142,7 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 		}
 	}
 	require.Equal(t, s != result.None, got.ResultForFault(result.Corruption).Repair.Complete)
-	for _, f := range faultsToInject() {
+	for _, f := range result.Faults() {
 		if s == result.None && f != result.SlowNode {
 			require.Positive(t, got.ResultForFault(f).Survived.LostBytes, "the fault has not hit: %s", f)
 		}
@@ -188,8 +159,6 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 // In the short benchmark, each injected fault must lose exactly the predicted amount of data. The
 // expected loss with two failed nodes must match the value from a formula.
 func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
 	for scheme, want := range map[result.Scheme]struct{ loss, delta float64 }{
 		result.RAIDNode: {2. / 12, 1e-9},
 		// 1 of the 66 pairs of nodes holds both replicas of a block.
@@ -198,21 +167,21 @@ func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
 		result.RS63:        {0, 0},
 	} {
 		t.Run(string(scheme), func(t *testing.T) {
-			t.Parallel()
-			c := smallBenchmarkConfig(t)
-			c.Setup.Full = false
-			c.Setup.DataBytes += 3 * result.CellBytes // the last file does not fill a stripe
-			c.Schemes = []result.Scheme{scheme}
-			c.Faults = []result.Fault{result.Disk, result.TwoDisks, result.TwoNodes, result.FourNodes, result.Rack}
-			r, err := runBenchmark(t.Context(), c)
-			require.NoError(t, err)
-			got := r.ResultForScheme(scheme)
-			require.Empty(t, got.Err)
-			require.Empty(t, r.UntestedFaults())
-			require.Empty(t, r.FaultToleranceViolations())
-			require.InDelta(t, want.loss, got.ExpectedLoss.Nodes[1], want.delta)
-			require.InDelta(t, 1, got.ExpectedLoss.Nodes[11], 1e-9, "all 12 nodes are lost")
-			require.True(t, got.Rebuild.Needed && got.Rebuild.Complete, "%+v", got.Rebuild)
+			runOnVirtualTime(t, func(t *testing.T, c redundancy.Config) {
+				c.Setup.Full = false
+				c.Setup.DataBytes += 3 * result.CellBytes // the last file does not fill a stripe
+				c.Schemes = []result.Scheme{scheme}
+				c.Faults = []result.Fault{result.Disk, result.TwoDisks, result.TwoNodes, result.FourNodes, result.Rack}
+				r, err := redundancy.Run(t.Context(), c)
+				require.NoError(t, err)
+				got := r.ResultForScheme(scheme)
+				require.Empty(t, got.Err)
+				require.Empty(t, r.UntestedFaults())
+				require.Empty(t, r.FaultToleranceViolations())
+				require.InDelta(t, want.loss, got.ExpectedLoss.Nodes[1], want.delta)
+				require.InDelta(t, 1, got.ExpectedLoss.Nodes[11], 1e-9, "all 12 nodes are lost")
+				require.True(t, got.Rebuild.Needed && got.Rebuild.Complete, "%+v", got.Rebuild)
+			})
 		})
 	}
 }
@@ -220,103 +189,91 @@ func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
 // A block is rebuilt from the other members of its parity group, whichever fault has destroyed it.
 // Clients reconstruct what they read in the same way, so their reads must not count as repair.
 func TestRepairCostExcludesReadsOfClients(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	c := smallBenchmarkConfig(t)
-	c.Setup.DataBytes *= 2
-	c.Schemes = []result.Scheme{result.RAIDCluster}
-	c.Faults = []result.Fault{result.Node, result.Rack}
-	r, err := runBenchmark(t.Context(), c)
-	require.NoError(t, err)
+	runOnVirtualTime(t, func(t *testing.T, c redundancy.Config) {
+		c.Setup.DataBytes *= 2
+		c.Schemes = []result.Scheme{result.RAIDCluster}
+		c.Faults = []result.Fault{result.Node, result.Rack}
+		r, err := redundancy.Run(t.Context(), c)
+		require.NoError(t, err)
 
-	for _, fault := range c.Faults {
-		got := r.ResultForScheme(result.RAIDCluster).ResultForFault(fault)
-		require.Positive(t, got.Repair.Rebuilt, fault)
-		require.False(t, got.Rebuilding.Measured, fault)
-		// The margin allows for a few blocks that are rebuilt or encoded a second time.
-		require.Less(t, got.Repair.ReadPerByte, 1.5*float64(c.Setup.Parity), fault)
-	}
+		for _, fault := range c.Faults {
+			got := r.ResultForScheme(result.RAIDCluster).ResultForFault(fault)
+			require.Positive(t, got.Repair.Rebuilt, fault)
+			require.False(t, got.Rebuilding.Measured, fault)
+			// The margin allows for a few blocks that are rebuilt or encoded a second time.
+			require.Less(t, got.Repair.ReadPerByte, 1.5*float64(c.Setup.Parity), fault)
+		}
+	})
 }
 
 // The disk, nodes and rack chosen to fail must hold data in every round and for every seed, even
 // though with so few blocks most disks are empty.
 func TestFaultInjectionTargetsNodesWithData(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	var wg sync.WaitGroup
 	for seed := range uint64(2) {
-		c := smallBenchmarkConfig(t)
-		c.Setup.Repeat, c.Setup.Seed = 3, seed
-		c.Setup.DataBytes = 256 << 10
-		c.Setup.FileBytes = 64 << 10
-		c.Setup.BlockBytes = 64 << 10
-		c.Schemes = []result.Scheme{result.None}
-		c.Faults = []result.Fault{result.Disk, result.Node, result.TwoNodes, result.Rack}
-		wg.Go(func() {
-			r, err := runBenchmark(t.Context(), c)
-			if !assert.NoError(t, err) || !assert.Len(t, r.Rounds, c.Setup.Repeat) {
-				return
-			}
+		runOnVirtualTime(t, func(t *testing.T, c redundancy.Config) {
+			c.Setup.Repeat, c.Setup.Seed = 3, seed
+			c.Setup.DataBytes = 256 << 10
+			c.Setup.FileBytes = 64 << 10
+			c.Setup.BlockBytes = 64 << 10
+			c.Schemes = []result.Scheme{result.None}
+			c.Faults = []result.Fault{result.Disk, result.Node, result.TwoNodes, result.Rack}
+			r, err := redundancy.Run(t.Context(), c)
+			require.NoError(t, err)
+			require.Len(t, r.Rounds, c.Setup.Repeat)
+
 			victims := map[string]bool{}
 			for _, round := range r.Rounds {
-				assert.Empty(t, round.Schemes[0].Err)
+				require.Empty(t, round.Schemes[0].Err)
 				for _, f := range round.Schemes[0].Faults {
-					assert.Empty(t, f.Untested, f.Fault)
-					assert.Positive(t, f.AtRisk, f.Fault)
-					assert.Positive(t, f.Survived.LostBytes, "%s of %v lost nothing without redundancy", f.Fault, f.Victims)
+					require.Empty(t, f.Untested, f.Fault)
+					require.Positive(t, f.AtRisk, f.Fault)
+					require.Positive(t, f.Survived.LostBytes, "%s of %v lost nothing without redundancy", f.Fault, f.Victims)
 					victims[f.Victims[0]] = true
 				}
 			}
-			if len(r.Rounds) > 1 {
-				assert.Greater(t, len(victims), 3, "not always the same ones")
-			}
+			require.Greater(t, len(victims), 3, "not always the same ones")
 		})
 	}
-	wg.Wait()
 }
 
 // A fault that affects no data is reported as untested. Here the only block is on a single node.
 func TestFaultAffectingNoDataIsReportedUntested(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	c := smallBenchmarkConfig(t)
-	c.Setup.DataBytes = 64 << 10
-	c.Setup.FileBytes = 64 << 10
-	c.Setup.BlockBytes = 64 << 10
-	c.Schemes, c.Faults = []result.Scheme{result.None}, []result.Fault{result.TwoNodes, result.Node}
-	r, err := runBenchmark(t.Context(), c)
-	require.NoError(t, err)
-	require.Equal(t, "no two nodes on different racks hold data of the run", r.ResultForScheme(result.None).ResultForFault(result.TwoNodes).Untested)
-	require.Len(t, r.UntestedFaults(), 1)
-	require.Equal(t, int64(64<<10), r.ResultForScheme(result.None).ResultForFault(result.Node).Survived.LostBytes)
+	runOnVirtualTime(t, func(t *testing.T, c redundancy.Config) {
+		c.Setup.DataBytes = 64 << 10
+		c.Setup.FileBytes = 64 << 10
+		c.Setup.BlockBytes = 64 << 10
+		c.Schemes, c.Faults = []result.Scheme{result.None}, []result.Fault{result.TwoNodes, result.Node}
+		r, err := redundancy.Run(t.Context(), c)
+		require.NoError(t, err)
+		require.Equal(t, "no two nodes on different racks hold data of the run", r.ResultForScheme(result.None).ResultForFault(result.TwoNodes).Untested)
+		require.Len(t, r.UntestedFaults(), 1)
+		require.Equal(t, int64(64<<10), r.ResultForScheme(result.None).ResultForFault(result.Node).Survived.LostBytes)
+	})
 }
 
 // A canceled run returns promptly and leaves no files behind.
 func TestCanceledRunCleansUp(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	c := smallBenchmarkConfig(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	var left []time.Duration
-	c.Progress = func(s redundancy.Step) {
-		left = append(left, s.Left)
-		if s.Doing == "reading" && s.Scheme == result.Three {
-			cancel()
+	runOnVirtualTime(t, func(t *testing.T, c redundancy.Config) {
+		ctx, cancel := context.WithCancel(t.Context())
+		var left []time.Duration
+		c.Progress = func(s redundancy.Step) {
+			left = append(left, s.Left)
+			if s.Doing == "reading" && s.Scheme == result.Three {
+				cancel()
+			}
 		}
-	}
-	c.Schemes = []result.Scheme{result.Two, result.Three}
-	c.Faults = []result.Fault{result.Corruption}
-	c.Setup.Repeat = 2
-	r, err := runBenchmark(ctx, c)
-	require.ErrorIs(t, err, context.Canceled)
-	require.Equal(t, "interrupted in round 1 of 2, 3 replicas", r.Interrupted)
-	require.Len(t, r.Schemes, 1, "what came to its end, and nothing else")
-	require.Equal(t, result.Two, r.Schemes[0].Scheme)
-	require.Empty(t, r.Schemes[0].Err)
-	require.Positive(t, left[0], "a run has something left when it begins")
-	files, err := c.FS.ReadDir(c.Dir)
-	require.NoError(t, err)
-	require.Empty(t, files)
+		c.Schemes = []result.Scheme{result.Two, result.Three}
+		c.Faults = []result.Fault{result.Corruption}
+		c.Setup.Repeat = 2
+		r, err := redundancy.Run(ctx, c)
+		require.ErrorIs(t, err, context.Canceled)
+		require.Equal(t, "interrupted in round 1 of 2, 3 replicas", r.Interrupted)
+		require.Len(t, r.Schemes, 1, "what came to its end, and nothing else")
+		require.Equal(t, result.Two, r.Schemes[0].Scheme)
+		require.Empty(t, r.Schemes[0].Err)
+		require.Positive(t, left[0], "a run has something left when it begins")
+		requireNoFilesLeft(t, c)
+	})
 }
 
 func TestInvalidConfigIsRejected(t *testing.T) {
@@ -346,7 +303,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 	} {
 		c := smallBenchmarkConfig(t)
 		invalidate(&c)
-		_, err := runBenchmark(t.Context(), c)
+		_, err := redundancy.Run(t.Context(), c)
 		require.ErrorContains(t, err, want)
 	}
 }
