@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>redoubt</groupId>
   <artifactId>redoubt-minicluster</artifactId>
-  <version>0.8.1</version>
+  <version>0.9.0</version>
   <name>An HDFS cluster for tests without Hadoop's servers: for JUnit 6, and in place of MiniDFSCluster</name>
 
   <properties>
